@@ -1,5 +1,4 @@
-import { Identity } from '../src/common/roles.js'
-import type { Role } from '../src/common/roles.js'
+import { Identity, type Role } from '../src/common/roles.js'
 
 /** A client whose certificate has been verified. */
 export const certified = (

@@ -1,6 +1,5 @@
 import type { Test } from 'tap'
-import { DrawnKnobs } from '../src/sim/drawn-knobs.js'
-import type { FixedKnobs } from '../src/sim/drawn-knobs.js'
+import { DrawnKnobs, type FixedKnobs } from '../src/sim/drawn-knobs.js'
 import { hashText } from '../src/sim/random.js'
 import { seed as testSeed } from './seed.js'
 

@@ -45,7 +45,8 @@ const failure = (step: string) => (error: unknown) =>
     throw error
   })
 
-let [startMs, startCpuMs] = [0, 0]
+let startMs = 0
+let startCpuMs = 0
 for (const file of process.argv.slice(2).filter(word => !word.startsWith('--'))) {
   const before = t.counts.total
   t.setTimeout(1_000 * Number(process.env['TAP_TIMEOUT']))
@@ -62,7 +63,8 @@ for (const file of process.argv.slice(2).filter(word => !word.startsWith('--')))
       )
   })
   for (const run of teardowns.splice(0).reverse()) await Promise.resolve().then(run).catch(failure('the teardown'))
-  const [ms, cpu] = [performance.now(), process.platform === 'linux' ? cpuMs() : 0]
+  const ms = performance.now()
+  const cpu = process.platform === 'linux' ? cpuMs() : 0
   // scripts/test.mjs reads this line.
   t.comment(`file done: ${Math.round(ms - startMs)} ms, ${cpu - startCpuMs} ms CPU`)
   ;[startMs, startCpuMs] = [ms, cpu]

@@ -2,8 +2,7 @@
  * Loads tap without its async hooks. tap follows every promise of the process, only to know which test an uncaught error belongs to, and
  * that slows all code that awaits. Tests run one at a time here, so the error fails the test that is running.
  */
-import asyncHooks from 'node:async_hooks'
-import type { AsyncHook } from 'node:async_hooks'
+import asyncHooks, { type AsyncHook } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
 import type { Test } from 'tap'
 

@@ -14,15 +14,12 @@ import { parseArgs } from 'node:util'
 import { digestOfToken, newToken } from '../../src/api/access.js'
 import { connect, openTable } from '../../src/client/connect/client-exports.js'
 import { inTurn } from '../harness/bench.js'
-import { folder, serve, withOwner } from '../harness/cli-service.js'
-import type { Owner } from '../harness/cli-service.js'
-import { latencyFigures, median } from '../harness/figures.js'
-import type { LoadFigures } from '../harness/figures.js'
+import { folder, serve, withOwner, type Owner } from '../harness/cli-service.js'
+import { latencyFigures, median, type LoadFigures } from '../harness/figures.js'
 import { ratioOf, ratioText } from '../harness/paired.js'
 import { cpuSecondsOf } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
-import { fixed, markdownTable, tableOf } from '../harness/section.js'
-import type { Cells } from '../harness/section.js'
+import { fixed, markdownTable, tableOf, type Cells } from '../harness/section.js'
 import { hasCommand } from '../harness/tools.js'
 import { EtcdCluster } from '../systems/etcd.js'
 
@@ -36,8 +33,10 @@ const { values, positionals } = parseArgs({
     profile: { type: 'string' },
   },
 })
-const [rounds, inFlight] = [Number(values.rounds), Number(values['in-flight'])]
-const [seconds, warmUpSeconds] = [Number(values.seconds), Number(values['warm-up'])]
+const rounds = Number(values.rounds)
+const inFlight = Number(values['in-flight'])
+const seconds = Number(values.seconds)
+const warmUpSeconds = Number(values['warm-up'])
 if (![seconds, warmUpSeconds, rounds, inFlight].every(one => one > 0) || ![rounds, inFlight].every(Number.isInteger))
   throw new Error('--rounds and --in-flight take whole numbers above 0, and --seconds and --warm-up numbers above 0')
 if (!hasCommand('etcd')) throw new Error('etcd is not on the PATH: install the package etcd-server')
@@ -177,7 +176,8 @@ interface Karst extends System {
 async function startKarst(owner: Owner): Promise<Karst> {
   const playground = serve(owner, ['playground', '--json', '--pd-port', '0', '--data-dir', folder(owner)])
   const { endpoints, pids } = (await playground.line) as { endpoints: string[]; pids: number[] }
-  const [token, accessFile] = [newToken(), join(folder(owner), 'access.toml')]
+  const token = newToken()
+  const accessFile = join(folder(owner), 'access.toml')
   writeFileSync(accessFile, `[bench]\ntoken-sha256 = ["${digestOfToken(token)}"]\nread-write = ["DEFAULT"]\n`)
   const profiling = values.profile && { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${resolve(values.profile)}"` }
   const flags = ['--json', '--addr', '127.0.0.1:0', '--access-file', accessFile, '--pd', endpoints.join()]
@@ -259,10 +259,8 @@ interface Load {
 }
 
 const both = (prepare: NonNullable<Load['prepareEtcd']>) => ({ prepare, prepareEtcd: prepare })
-const [small, large] = [
-  { connections: inFlight, warmUpShare: 1 },
-  { connections: 4, warmUpShare: 1 / 8 },
-]
+const small = { connections: inFlight, warmUpShare: 1 }
+const large = { connections: 4, warmUpShare: 1 / 8 }
 
 /** The large writes come last, because their compactions would disturb the other loads. */
 const loads: Readonly<Record<string, Load>> = {
@@ -292,7 +290,8 @@ const cpuOf = (all: readonly Round[]): string =>
 /** @returns the load's rows of the tables of rates and of CPU time */
 async function run(load: Load, karst: Karst, etcd: System): Promise<{ rates: Cells; cpu: Cells }> {
   const { about, connections, warmUpShare } = load
-  const [ownCalls, otherCalls] = [await load.prepare(karst), await load.prepareEtcd?.(etcd)]
+  const ownCalls = await load.prepare(karst)
+  const otherCalls = await load.prepareEtcd?.(etcd)
   const turns = (round: number, forSeconds: number): Promise<(Round | undefined)[]> =>
     inTurn(
       round,
@@ -320,7 +319,8 @@ if (unknown !== undefined)
   throw new Error(`there is no load ${unknown}: the loads are ${Object.keys(loads).join(', ')}`)
 
 await withOwner(async owner => {
-  const [karst, etcd] = [await startKarst(owner), await startEtcd(owner)]
+  const karst = await startKarst(owner)
+  const etcd = await startEtcd(owner)
   const rows = []
   for (const [name, load] of Object.entries(loads))
     if (positionals.length === 0 || positionals.includes(name)) rows.push(await run(load, karst, etcd))

@@ -3,8 +3,7 @@
  * responses to `Export` from their numbers. The location is a real directory, except that data files are only listed, and that the
  * records for resuming are dropped.
  */
-import { ClusterLink } from '../../src/backup/cluster-link.js'
-import type { Page } from '../../src/backup/cluster-link.js'
+import { ClusterLink, type Page } from '../../src/backup/cluster-link.js'
 import { sstFileBytes } from '../../src/backup/format.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { RawClient } from '../../src/client/raw-client.js'

@@ -5,13 +5,11 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Command } from 'commander'
 import { addon } from '../../src/engine/native.js'
-import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, tableReads, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { ModelledDisk, runOnModelledDisk } from '../harness/modelled-disk.js'
 import { parse } from '../harness/options.js'
 import { asTable } from '../harness/section.js'
-import { batchReads, loadRows, onThread, shortReads } from './cold-engine.js'
-import type { Read } from './cold-engine.js'
+import { batchReads, loadRows, onThread, shortReads, type Read } from './cold-engine.js'
 
 const rowCount = 300_000
 const blockCacheBytes = 4 << 20
@@ -50,12 +48,10 @@ async function fromPageCache(engine: RocksEngine): Promise<void> {
   const tryFirst = (read: Read): Promise<unknown> => (read.tryNow() === 'cold' ? onThread(read) : Promise.resolve())
   for (const [name, readOf] of Object.entries(shortReads)) {
     for (const send of [onThread, tryFirst]) {
-      const [cpu, loopMs, blocks, left] = [
-        process.cpuUsage(),
-        addon.threadCpuMs(),
-        tableReads().count,
-        engine.reads.left,
-      ]
+      const cpu = process.cpuUsage()
+      const loopMs = addon.threadCpuMs()
+      const blocks = tableReads().count
+      const left = engine.reads.left
       const reads = await runClients(clients, () => send(readOf(engine, randomRow())).then(() => nextTurn()))
       const { user, system } = process.cpuUsage(cpu)
       const totals = [
@@ -74,9 +70,11 @@ async function fromDisk(engine: RocksEngine, disk: ModelledDisk): Promise<void> 
   disk.set('micros', micros)
   const rows: string[][] = []
   for (const [name, readOf] of Object.entries(shortReads)) {
-    const [startMs, before] = [performance.now(), disk.get('reads')]
+    const startMs = performance.now()
+    const before = disk.get('reads')
     const reads = await runClients(clients, () => onThread(readOf(engine, randomRow())))
-    const [tookMs, diskReads] = [performance.now() - startMs, disk.get('reads') - before]
+    const tookMs = performance.now() - startMs
+    const diskReads = disk.get('reads') - before
     const inFlight = (diskReads * micros) / 1_000 / tookMs
     rows.push([name, ((reads / tookMs) * 1_000).toFixed(0), (diskReads / reads).toFixed(2), inFlight.toFixed(1)])
   }

@@ -1,6 +1,5 @@
 /** The table and the queries of `karst bench coprocessor`, for karst and in SQL. */
-import { count } from '../../src/client/table/index.js'
-import type { Query, QueryRows, RowOf } from '../../src/client/table/index.js'
+import { count, type Query, type QueryRows, type RowOf } from '../../src/client/table/index.js'
 
 export const definition = {
   name: 'sales',

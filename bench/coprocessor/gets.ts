@@ -14,14 +14,16 @@ async function timeGets(
   scanners: number,
 ): Promise<LoadFigures & { scansDone: number }> {
   const snapshot = store.cluster.client.snapshot()
-  let [isOver, scansDone] = [false, 0]
+  let isOver = false
+  let scansDone = 0
   const scanning = Array.from({ length: scanners }, async () => {
     while (!isOver) await filterSum.query(store.sales.query(), scansDone++).toArray({ ...patient, cache: false })
   })
   const microseconds: number[] = []
   const getting = async (): Promise<void> => {
     for (const untilMs = performance.now() + 1_000 * seconds; performance.now() < untilMs && !isOver;) {
-      const [id, startMs] = [(microseconds.length * 7_919) % rows, performance.now()]
+      const id = (microseconds.length * 7_919) % rows
+      const startMs = performance.now()
       if ((await store.sales.get(snapshot, { id }, patient))?.id !== id) throw new BenchError(`row ${id} is missing`)
       microseconds.push(1_000 * (performance.now() - startMs))
     }

@@ -36,7 +36,8 @@ function partsOf({ keyspace, layout, rows }: Load, order: KeyOrder): (first: num
   }
   return (first, end) =>
     Array.from({ length: end - first }, (_, at) => {
-      const [row, cell] = [new StoredRow(), cellOf(saleOf(first + at))]
+      const row = new StoredRow()
+      const cell = cellOf(saleOf(first + at))
       for (const column of layout.columns) row.set(column, cell(column))
       return { key: wireKeyOf(keyspace, order.keyOf(cell)), value: row.encode() }
     })

@@ -48,7 +48,8 @@ export class Postgres {
     // Not under --dir, which another user may be unable to enter. The queries read only shared buffers.
     const folder = mkdtempSync(join(tmpdir(), 'karst-postgres-'))
     const temporary = temporaryFolder(folder)
-    const [data, passwordFile] = [join(folder, 'data'), join(folder, 'password')]
+    const data = join(folder, 'data')
+    const passwordFile = join(folder, 'password')
     writeFileSync(passwordFile, password, { mode: 0o600 })
     if (user.uid !== undefined) for (const path of [folder, passwordFile]) chownSync(path, user.uid, user.gid!)
     const access = ['--username=bench', '--auth=scram-sha-256', `--pwfile=${passwordFile}`]
@@ -103,7 +104,8 @@ export class Postgres {
     const { session } = this
     return new Promise((resolve, reject) => {
       const parts: string[] = []
-      let [tail, problem] = ['', '']
+      let tail = ''
+      let problem = ''
       const onProblem = (more: Buffer): void => {
         problem += more.toString()
       }

@@ -64,10 +64,14 @@ async function measure(
     const runs = Array.from({ length: runsPerRound }, () => first++)
     const expected = new Map<number, string>()
     for (const { system, pid, run } of contenders) {
-      const [times, serverMs, clientMs] = [[] as number[], [] as number[], [] as number[]]
+      const times = [] as number[]
+      const serverMs = [] as number[]
+      const clientMs = [] as number[]
       for (const at of runs) {
         signal.throwIfAborted()
-        const [serverBefore, before, startMs] = [processCpuMs(pid), process.cpuUsage(), performance.now()]
+        const serverBefore = processCpuMs(pid)
+        const before = process.cpuUsage()
+        const startMs = performance.now()
         const { lines, ms = performance.now() - startMs } = await run(at)
         const { user, system: kernel } = process.cpuUsage(before)
         times.push(ms)
@@ -78,7 +82,8 @@ async function measure(
           throw new BenchError(`${work}: ${system} and ${contenders[0]!.system} differ`)
         expected.set(at, result)
       }
-      const [seconds, slowest] = [times.reduce((sum, ms) => sum + ms) / 1_000, Math.max(...times)]
+      const seconds = times.reduce((sum, ms) => sum + ms) / 1_000
+      const slowest = Math.max(...times)
       measurements.push({
         system,
         client: 'one query at a time',
@@ -129,7 +134,8 @@ export async function runQueries(bench: Bench): Promise<void> {
   const { rows, vs } = bench.options
   if (vs === peer) findPostgres()
   const store = await LoadedStore.start(bench, { withIndex: true })
-  const [measurements, loadedBytes] = [[] as Measurement[], residentBytes(store.pid)]
+  const measurements = [] as Measurement[]
+  const loadedBytes = residentBytes(store.pid)
   const postgres = await withOwner(async owner => {
     // PostgreSQL keeps a table in its buffers during a scan only if it takes less than a quarter of them.
     const server = vs === peer ? await Postgres.start(owner, Math.max(128 << 20, 512 * rows)) : undefined

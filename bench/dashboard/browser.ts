@@ -1,16 +1,13 @@
 /** A playground, a load on it, and Debian's Chromium on its dashboard: for the test, and for bench/dashboard. */
 import { execFileSync } from 'node:child_process'
-import { chromium } from 'playwright-core'
-import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
+import { chromium, type Browser, type BrowserContextOptions, type Locator, type Page } from 'playwright-core'
 import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
 import { ignore } from '../../src/common/assert.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
-import { openConnection } from '../../src/client/connect/connection.js'
-import type { Connection } from '../../src/client/connect/connection.js'
+import { openConnection, type Connection } from '../../src/client/connect/connection.js'
 import { noLog } from '../../src/runtime/process/logging.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
-import { folder, serve } from '../harness/cli-service.js'
-import type { Owner } from '../harness/cli-service.js'
+import { folder, serve, type Owner } from '../harness/cli-service.js'
 
 export async function launch(owner: Owner): Promise<Browser> {
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim()

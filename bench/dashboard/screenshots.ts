@@ -10,7 +10,8 @@ const bytesMax = 150 << 10
 
 if (process.argv.slice(2).join(' ') !== 'screenshots') throw new Error('usage: npm run bench -- dashboard screenshots')
 await withOwner(async owner => {
-  const [browser, ground] = [await launch(owner), await playground(owner, '--demo')]
+  const browser = await launch(owner)
+  const ground = await playground(owner, '--demo')
   const viewer = await Viewer.open(browser, ground.dashboard, { viewport: { width: 1_400, height: 1_035 } })
   const devTools = await viewer.page.context().newCDPSession(viewer.page)
   for (const scene of ['A crash', 'A slow disk']) await viewer.shows('.scene', scene)
@@ -25,7 +26,8 @@ await withOwner(async owner => {
     await viewer.page.emulateMedia({ colorScheme })
     await viewer.page.locator(`[data-theme=${colorScheme}]`).waitFor()
     const { data } = await devTools.send('Page.captureScreenshot', { format: 'webp', quality: 80 })
-    const [path, image] = [`docs/images/dashboard-${colorScheme}.webp`, Buffer.from(data, 'base64')]
+    const path = `docs/images/dashboard-${colorScheme}.webp`
+    const image = Buffer.from(data, 'base64')
     writeFileSync(join(packageRoot, path), image)
     console.log(`${path}: ${image.length} bytes, of at most ${bytesMax}`)
     if (image.length > bytesMax) process.exitCode = 1

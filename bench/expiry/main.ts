@@ -14,7 +14,9 @@ const option = (value: number) => ({ type: 'string', default: String(value) }) a
 const { values } = parseArgs({
   options: { seconds: option(600), rate: option(2_000), ttl: option(30), stores: option(1) },
 })
-const [seconds, rate, ttl] = [Number(values.seconds), Number(values.rate), Number(values.ttl)]
+const seconds = Number(values.seconds)
+const rate = Number(values.rate)
+const ttl = Number(values.ttl)
 /** The time within which an expired row must be deleted. PD takes up to half of it to find a new table. */
 const lagSecondsMax = 20
 if (!(rate >= 1 && ttl >= 0 && seconds >= 2 * (ttl + lagSecondsMax)))
@@ -37,7 +39,8 @@ await withOwner(async owner => {
   })
   const startMs = performance.now()
   const elapsed = (): number => (performance.now() - startMs) / 1_000
-  let [planned, inserted] = [0, 0]
+  let planned = 0
+  let inserted = 0
 
   async function load(): Promise<void> {
     while (planned < rate * seconds && elapsed() < seconds) {
@@ -58,7 +61,8 @@ await withOwner(async owner => {
     process.stdout.write(' seconds  inserted    stored   expired\n')
     for (let at = 1; at <= samples; at++) {
       await sleep(Math.max(0, 1_000 * ((seconds * at) / samples - elapsed())))
-      const [query, counts] = [sessions.query(client.snapshot()), [Math.round(elapsed()), inserted]]
+      const query = sessions.query(client.snapshot())
+      const counts = [Math.round(elapsed()), inserted]
       const [stored, live] = await Promise.all([query.count({ withExpired: true }), query.count()])
       process.stdout.write(`${[...counts, stored, stored - live].map(count => String(count).padStart(8)).join('  ')}\n`)
       if (at > samples / 2) most = Math.max(most, stored - live)

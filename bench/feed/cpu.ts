@@ -9,7 +9,8 @@ const ranges = [['bencht', 'benchu']] as const
 
 export async function measureCpu(bench: Bench): Promise<Measure[]> {
   const { warmUp, seconds, inFlight: inFlights } = bench.options
-  const [followed, plain] = [await startTxnSide(bench), await startTxnSide(bench)]
+  const followed = await startTxnSide(bench)
+  const plain = await startTxnSide(bench)
   const results: Measure[] = []
   // The highest concurrency runs first, because it warms up the servers' code fastest.
   for (const inFlight of inFlights.toSorted((left, right) => right - left)) {

@@ -48,7 +48,8 @@ export function blockOf(figure: Figure, result: Result): string {
 
 /** Replaces the text between a figure's markers. @throws BenchError if the page lacks them */
 export function withBlock(page: string, { name, page: path }: Figure, block: string): string {
-  const [opening, closing] = [`<!-- generated: ${name} -->\n`, '<!-- end -->']
+  const opening = `<!-- generated: ${name} -->\n`
+  const closing = '<!-- end -->'
   const start = page.indexOf(opening)
   const end = page.indexOf('<!--', start + opening.length)
   if (start < 0 || !page.startsWith(closing, end))

@@ -53,7 +53,8 @@ export async function pdRestart(trial: Trial): Promise<Outcome> {
     cluster,
     cluster: { processes },
   } = trial
-  const [client, counter] = [await trial.client('a'), new Counter('restart/counter')]
+  const client = await trial.client('a')
+  const counter = new Counter('restart/counter')
   const before = await sample(() => counter.increment(client))
   await processes.stop(cluster.member('a'))
   processes.launch(cluster.member('a'))
@@ -73,7 +74,8 @@ export async function pdRestart(trial: Trial): Promise<Outcome> {
 
 export async function oneWay(trial: Trial): Promise<Outcome> {
   const limitMs = 20_000
-  const [client, counter] = [await trial.client('b'), new Counter('way/counter')]
+  const client = await trial.client('b')
+  const counter = new Counter('way/counter')
   await counter.increment(client)
   trial.cluster.network.drop('a', 'b')
   const cutAtMs = performance.now()
@@ -133,7 +135,9 @@ async function writeUntil(trial: Trial, client: KarstClient, isOver: () => boole
 }
 
 export async function flapping(trial: Trial): Promise<Outcome> {
-  const [flaps, phaseMs, stallMs] = [5, 3_000, 1_000]
+  const flaps = 5
+  const phaseMs = 3_000
+  const stallMs = 1_000
   const { network } = trial.cluster
   const regionId = await trial.regionOf(engineKeyOfText('flap/'))
   const groups = [() => trial.regionLeader(regionId), () => trial.pdLeader()]
@@ -165,7 +169,8 @@ export async function flapping(trial: Trial): Promise<Outcome> {
       isOver = true
     }),
   ])
-  const [stalls, backMs] = [gaps.filter(({ ms }) => ms > stallMs), await untilLedByA(trial, groups)]
+  const stalls = gaps.filter(({ ms }) => ms > stallMs)
+  const backMs = await untilLedByA(trial, groups)
   const stallsText = stalls
     .map(({ fromMs, ms }) => `${secondsText(ms)} in cut ${Math.floor(fromMs / (2 * phaseMs)) + 1}`)
     .join(', ')

@@ -22,12 +22,11 @@ async function staleReader(trial: Trial, agoMs: number): Promise<(client: KarstC
 }
 
 async function requestsFrom(trial: Trial, zone: Zone): Promise<Latencies> {
-  const [client, readStale] = [await trial.client(zone), await staleReader(trial, 5_000)]
-  const [key, otherRegionKey, counter] = [
-    `request/${zone}`,
-    `z/request/${zone}`,
-    new Counter(`request/counter/${zone}`),
-  ]
+  const client = await trial.client(zone)
+  const readStale = await staleReader(trial, 5_000)
+  const key = `request/${zone}`
+  const otherRegionKey = `z/request/${zone}`
+  const counter = new Counter(`request/counter/${zone}`)
   let writes = 0
   const check = async (read: Promise<Uint8Array | undefined>): Promise<void> => {
     expectValue(key, await read, String(writes))

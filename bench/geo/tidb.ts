@@ -42,7 +42,8 @@ async function statements(sql: Connection): Promise<Latencies> {
     await sql.query('UPDATE geo SET n = n + 1 WHERE id = 1')
     updates++
   }
-  const [point, range] = ['SELECT n FROM geo WHERE id = 1', 'SELECT SUM(n) FROM geo']
+  const point = 'SELECT n FROM geo WHERE id = 1'
+  const range = 'SELECT SUM(n) FROM geo'
   const latencies: Record<string, number[]> = {
     'UPDATE of one row': await sample(update),
     'BEGIN, UPDATE, COMMIT': await sample(() =>

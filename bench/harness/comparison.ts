@@ -153,7 +153,8 @@ export class Comparison {
       await driver.prepare?.(cell, settings)
       const pids = system.serverPids()
       const cpu = (of: typeof cpuSeconds): number => sumOf(pids.map(of))
-      const [before, loopBefore] = [cpu(cpuSeconds), cpu(mainThreadCpuSeconds)]
+      const before = cpu(cpuSeconds)
+      const loopBefore = cpu(mainThreadCpuSeconds)
       const figures = await driver.run(cell, settings)
       const perOperation = (used: number): number =>
         pids.length === 0 ? NaN : (used * 1e6) / Math.max(1, figures.operations)

@@ -50,7 +50,8 @@ export function pairRounds(measurements: readonly Measurement[], now: string, be
     const pairs = pairsOf(runsOf(now), runsOf(before))
     if (pairs[0] === undefined) return []
     const { work, inFlight, client } = pairs[0][0]
-    const [rate, p99] = [ratioIn(pairs, one => one.perSecond), ratioIn(pairs, one => one.p99)]
+    const rate = ratioIn(pairs, one => one.perSecond)
+    const p99 = ratioIn(pairs, one => one.p99)
     return {
       work,
       inFlight,

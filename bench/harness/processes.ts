@@ -139,7 +139,8 @@ export async function loadWhile(
   leadIn: () => Promise<void> = async () => {},
 ): Promise<LoadFigures> {
   const [microseconds, errors]: [number[], string[]] = [[], []]
-  let [isOver, ms] = [false, 0]
+  let isOver = false
+  let ms = 0
   const loops = inParallel(inFlight, inFlight, async () => {
     while (!isOver) {
       await msOf(request).then(

@@ -74,7 +74,8 @@ export function markdownTable(table: Table): string {
 export function printSection(bench: Bench, section: Section): void {
   const tables = [section, ...(section.more ?? [])].filter(({ rows }) => rows.length > 0)
   const notes = [...section.notes, ...bench.caveats]
-  const [list, facts] = [notes.map(note => `- ${note}\n`).join(''), describe(bench.machine())]
+  const list = notes.map(note => `- ${note}\n`).join('')
+  const facts = describe(bench.machine())
   if (tables.length > 0) bench.print(tables.map(asTable).join('\n\n'))
   bench.print(list + facts)
   if (bench.options.markdown)

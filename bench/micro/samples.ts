@@ -14,7 +14,9 @@ export const context: RequestContext = {
 
 /** An append with `entries` entries of `dataBytes` each. */
 export function appendEnvelope(entries: number, dataBytes: number): RaftEnvelope {
-  const [from, to, index] = [peerId(101), peerId(9), 2 ** 45]
+  const from = peerId(101)
+  const to = peerId(9)
+  const index = 2 ** 45
   return {
     regionId: regionId(7),
     epoch: { confVer: 2, version: 3 },

@@ -118,7 +118,8 @@ function tally(slots: number[], atMs: number): void {
 
 const input = createInterface({ input: process.stdin }).on('close', () => process.exit(0))
 for await (const line of input) {
-  const [command, run] = [JSON.parse(line) as Command, new Run()]
+  const command = JSON.parse(line) as Command
+  const run = new Run()
   if (command.kind === 'fill') await fill()
   else if (command.kind === 'closed') await run.closed(command.inFlight, command.seconds)
   else await run.open(command.phases)

@@ -54,7 +54,8 @@ export const rateOf = ({ ended }: Account, from: number, to: number): number =>
 
 /** The time after `from` from which on 99 % of the operations that were due in any one second succeeded. */
 function recoveryOf({ due, succeeded }: Account, from: number): number {
-  const [first, last] = [Math.round(from * slotsPerSecond), due.length - slotsPerSecond]
+  const first = Math.round(from * slotsPerSecond)
+  const last = due.length - slotsPerSecond
   for (let slot = Math.max(first, last); slot >= first; slot--) {
     if (sum(succeeded, slot, slot + slotsPerSecond) < 0.99 * sum(due, slot, slot + slotsPerSecond))
       return slot >= last ? Infinity : (slot + 1 - first) / slotsPerSecond

@@ -16,7 +16,8 @@ const sleepMsMin = 1
 const savedMsMax = 20
 const cell = new Int32Array(new SharedArrayBuffer(4))
 let sleeps: Sleeps = { readMs: 0, runMs: 0 }
-let [owedMs, sleptMs] = [0, 0]
+let owedMs = 0
+let sleptMs = 0
 
 function sleepIn<Name extends string>(prototype: Record<Name, unknown>, name: Name, cost: keyof Sleeps): void {
   const method = prototype[name] as Method

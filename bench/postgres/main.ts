@@ -7,14 +7,12 @@
 import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { chmodSync, readdirSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { programPath } from '#package'
 import { connect, openTable } from '../../src/client/connect/client-exports.js'
-import { folder, serve, withOwner } from '../harness/cli-service.js'
-import type { Owner } from '../harness/cli-service.js'
+import { folder, serve, withOwner, type Owner } from '../harness/cli-service.js'
 
 const { values } = parseArgs({
   options: { rows: { type: 'string', default: '100000,1000000' }, 'pg-bin': { type: 'string' } },

@@ -130,9 +130,11 @@ export class SpreadCluster {
   async #metered<T>(work: () => Promise<T>): Promise<{ result: T; messages: number; cpuUs: number; seconds: number }> {
     const { cluster } = this
     const messagesBefore = await cluster.sumOf(messagesMetric)
-    const [cpuBefore, startMs] = [cpuSecondsOf(cluster.pids), performance.now()]
+    const cpuBefore = cpuSecondsOf(cluster.pids)
+    const startMs = performance.now()
     const result = await work()
-    const [seconds, cpuUs] = [(performance.now() - startMs) / 1_000, 1e6 * (cpuSecondsOf(cluster.pids) - cpuBefore)]
+    const seconds = (performance.now() - startMs) / 1_000
+    const cpuUs = 1e6 * (cpuSecondsOf(cluster.pids) - cpuBefore)
     cluster.bench.signal.throwIfAborted()
     cluster.throwIfCrashed()
     return { result, messages: (await cluster.sumOf(messagesMetric)) - messagesBefore, cpuUs, seconds }

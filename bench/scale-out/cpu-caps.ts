@@ -132,7 +132,8 @@ export function signalCaps(savedMsMax = signals.savedMsMax): CpuCaps {
   const send = (pid: number, signal: NodeJS.Signals): void => {
     if (existsSync(`/proc/${pid}`)) process.kill(pid, signal)
   }
-  let [lookedAtMs, looks] = [performance.now(), 0]
+  let lookedAtMs = performance.now()
+  let looks = 0
   const timer = setInterval(() => {
     const passedMs = performance.now() - lookedAtMs
     lookedAtMs += passedMs

@@ -19,10 +19,15 @@ import { KarstCluster } from '../systems/karst-cluster.js'
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '9' }, operations: { type: 'string', default: '20000' } },
 })
-const [rounds, operations] = [Number(values.rounds), Number(values.operations)]
+const rounds = Number(values.rounds)
+const operations = Number(values.operations)
 if (![rounds, operations].every(count => Number.isInteger(count) && count > 0))
   throw new Error('--rounds and --operations take whole numbers above 0')
-const [rows, rowsPerBatch, valueBytes, inFlight, warmUpRounds] = [64_000, 1_000, 1_024, 64, 2]
+const rows = 64_000
+const rowsPerBatch = 1_000
+const valueBytes = 1_024
+const inFlight = 64
+const warmUpRounds = 2
 
 const keyOf = (row: number): string => `row${1e6 + row}`
 const noise = randomBytes(1 << 20)
@@ -67,7 +72,8 @@ const { signal } = new AbortController()
 await runBench(
   { options, signal, command: 'npm run bench:encryption', print: console.log, isGiven: () => false },
   async bench => {
-    const [plain, encrypted] = [await start(bench, false), await start(bench, true)]
+    const plain = await start(bench, false)
+    const encrypted = await start(bench, true)
     for (const [name, operate] of Object.entries(workloads)) {
       const pairs: [number, number][] = []
       for (let round = -warmUpRounds; round < rounds; round++) {

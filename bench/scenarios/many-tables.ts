@@ -11,8 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Engine, FileDone, StagedFile } from '../../src/engine/api.js'
+import { Cf, type Engine, type FileDone, type StagedFile } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
@@ -43,7 +42,8 @@ const awaited = <T>(start: (done: FileDone<T>) => void): Promise<T> =>
 
 /** Rows of 1 KiB that do not compress. */
 function rowsOf(first: number, count: number, step = 1): Uint8Array {
-  const [writer, bytes] = [new BatchWriter(), randomBytes(count << 10)]
+  const writer = new BatchWriter()
+  const bytes = randomBytes(count << 10)
   for (let at = 0; at < count; at++)
     writer.put(Cf.Default, keyOf(first + at * step), bytes.subarray(at << 10, (at + 1) << 10))
   return writer.finish()
@@ -56,7 +56,8 @@ async function ingestTables(engine: Engine, firstTable: number, count: number, r
   await Promise.all(
     Array.from({ length: 16 }, async () => {
       while (next < firstTable + count) {
-        const [writer, first] = [engine.ingestFiles.create(), next++ * rows]
+        const writer = engine.ingestFiles.create()
+        const first = next++ * rows
         for (let at = 0; at < rows; at += 1_024) {
           await awaited<undefined>(done => {
             writer.add(rowsOf(first + at, Math.min(1_024, rows - at)), done)
@@ -77,7 +78,8 @@ async function ingestTables(engine: Engine, firstTable: number, count: number, r
 }
 
 async function timed(run: () => unknown): Promise<string> {
-  const [startMs, cpu] = [performance.now(), process.cpuUsage()]
+  const startMs = performance.now()
+  const cpu = process.cpuUsage()
   await run()
   const { user, system } = process.cpuUsage(cpu)
   return `${(performance.now() - startMs).toFixed(0)} ms (CPU ${((user + system) / 1_000).toFixed(0)} ms)`
@@ -85,7 +87,8 @@ async function timed(run: () => unknown): Promise<string> {
 
 /** Runs in a process of its own. */
 async function measureOpen(path: string): Promise<void> {
-  const [count, before] = [tablesIn(path).length, process.memoryUsage.rss()]
+  const count = tablesIn(path).length
+  const before = process.memoryUsage.rss()
   let engine!: Engine
   const opening = await timed(() => (engine = openRocksEngine({ path })))
   const grown = (process.memoryUsage.rss() - before) / mib

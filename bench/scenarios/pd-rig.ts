@@ -74,7 +74,8 @@ export async function measured(rig: PdRig, phase: string, run: () => Promise<voi
   const pid = leader.child!.pid!
   const term = await figureOf(leader, 'pd_raft_term')
   await takeStretchMs(rig, leader)
-  const [cpuBefore, fromMs] = [mainThreadCpuSeconds(pid), performance.now()]
+  const cpuBefore = mainThreadCpuSeconds(pid)
+  const fromMs = performance.now()
   await run()
   const share = (1_000 * (mainThreadCpuSeconds(pid) - cpuBefore)) / (performance.now() - fromMs)
   const stretchMs = await takeStretchMs(rig, leader)

@@ -10,10 +10,12 @@ const folder = process.env['KARST_BENCH_STRETCHES']
 const intervalMs = 5
 
 function watch(path: string): void {
-  const [file, text] = [openSync('/proc/thread-self/schedstat', 'r'), Buffer.alloc(64)]
+  const file = openSync('/proc/thread-self/schedstat', 'r')
+  const text = Buffer.alloc(64)
   const cpuMs = (): number =>
     Number.parseInt(text.toString('latin1', 0, readSync(file, text, 0, text.length, 0)), 10) / 1e6
-  let [lastMs, longestMs] = [cpuMs(), 0]
+  let lastMs = cpuMs()
+  let longestMs = 0
   const sample = (): void => {
     const nowMs = cpuMs()
     longestMs = Math.max(longestMs, nowMs - lastMs)

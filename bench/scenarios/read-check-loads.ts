@@ -2,8 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { openTable, startCluster } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
+import { openTable, startCluster, type KarstClient } from '../../src/index.js'
 
 /** One store on RocksDB, in this process. */
 export interface Site {

@@ -6,13 +6,13 @@
  */
 import { parseArgs } from 'node:util'
 import { sleep } from '../../src/verify/waiting.js'
-import { idQueries, openSite, queue } from './read-check-loads.js'
-import type { Measure } from './read-check-loads.js'
+import { idQueries, openSite, queue, type Measure } from './read-check-loads.js'
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '9' }, items: { type: 'string', default: '150000' } },
 })
-const [rounds, items] = [Number(values.rounds), Number(values.items)]
+const rounds = Number(values.rounds)
+const items = Number(values.items)
 if (!Number.isInteger(items) || items < 0) throw new Error('--items takes a whole number')
 if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a whole number above 0')
 
@@ -30,7 +30,8 @@ async function compare(name: string, plain: () => Promise<number>, burdened: () 
   const [plainMs, burdenedMs]: [number[], number[]] = [[], []]
   // The first round warms up the code.
   for (let round = 0; round <= rounds; round++) {
-    const [one, other] = [await plain(), await burdened()]
+    const one = await plain()
+    const other = await burdened()
     if (round === 0) continue
     plainMs.push(one)
     burdenedMs.push(other)
@@ -41,15 +42,18 @@ async function compare(name: string, plain: () => Promise<number>, burdened: () 
   process.stdout.write(`${name}: ${times}, median ratio ${middle} (${low} to ${high})\n`)
 }
 
-const [fresh, used] = [await openSite(), await openSite()]
+const fresh = await openSite()
+const used = await openSite()
 try {
-  const [young, old] = [await queue(fresh.client, 0), await queue(used.client, items)]
+  const young = await queue(fresh.client, 0)
+  const old = await queue(used.client, items)
   await compare(
     `200 takes from a queue after ${items} items`,
     () => young(200, cpuMs),
     () => old(200, cpuMs),
   )
-  const [quiet, busy] = [await idQueries(fresh.client, 2_000), await idQueries(used.client, 2_000)]
+  const quiet = await idQueries(fresh.client, 2_000)
+  const busy = await idQueries(used.client, 2_000)
   await compare(
     'a commit after 2,000 ids, beside 50,000 unrelated writes',
     () => quiet(0, cpuMs),

@@ -17,7 +17,9 @@ import { keyOf } from '../workloads/workloads.js'
 const mebibyte = 1 << 20
 /** Each write is a Raft entry of this many rows. */
 const entryRows = 4
-const [lanes, loadInFlight, loadValueBytes] = [32, 16, 100]
+const lanes = 32
+const loadInFlight = 16
+const loadValueBytes = 100
 const healthySecondsMin = 30
 /** The store also misses this many bytes of overwrites of one row. A snapshot of that region is much cheaper than its log. */
 const overwritten = { bytes: 48 * mebibyte, valueBytes: 64 << 10 }
@@ -145,7 +147,9 @@ export const runReboot =
     const { processes } = cluster
     const away = processes.stores[2]!
     const idOf = async (at: number): Promise<StoreId> => (await cluster.storeOf(processes.stores[at]!)).storeId
-    const [one, other, awayId] = [await idOf(0), await idOf(1), await idOf(2)]
+    const one = await idOf(0)
+    const other = await idOf(1)
+    const awayId = await idOf(2)
     const steady = () => underLoad(cluster, data, () => pause(1_000 * Math.max(healthySecondsMin, options.seconds)))
     await prepare(cluster, data)
     await underLoad(cluster, data, () => pause(1_000 * options.seconds))

@@ -118,7 +118,8 @@ async function story(cluster: MovingCluster): Promise<void> {
   const { karst, processes, options } = cluster
   const [rows, notes]: [Record<string, string>[], string[]] = [[], []]
   const watched = async (name: string, work: () => Promise<string | void>): Promise<void> => {
-    let [ms, note] = [0, '']
+    let ms = 0
+    let note = ''
     const usage = await watchUsage(processes, async () => (ms = await msOf(async () => (note = (await work()) ?? ''))))
     karst.throwIfCrashed()
     if (note) notes.push(`${name}: ${note}`)
@@ -160,7 +161,9 @@ async function story(cluster: MovingCluster): Promise<void> {
 async function load(cluster: MovingCluster): Promise<string> {
   const [{ records, valueBytes, randomOrder }, stores] = [cluster.options, cluster.karst.storePids]
   const diskWrites = (): number => sumOf(stores.map(bytesWrittenBy))
-  const [startMs, writtenBefore, bytes] = [performance.now(), diskWrites(), records * valueBytes]
+  const startMs = performance.now()
+  const writtenBefore = diskWrites()
+  const bytes = records * valueBytes
   const { slowestMs, tenthsMs } = await cluster.fill(batchesInFlight, randomOrder ? shuffled(records) : undefined)
   const perSecond = (records * 1_000) / (performance.now() - startMs)
   const tenths = tenthsMs.map((ms, at) =>
@@ -183,7 +186,8 @@ async function restartAll({ karst, processes, options: { records } }: MovingClus
   const { raw } = karst.client
   await processes.stopAll()
   karst.launch([processes.pd, ...processes.stores.slice(1)])
-  const [probes, patience] = [regions * 4, { timeoutMs: 120_000 }]
+  const probes = regions * 4
+  const patience = { timeoutMs: 120_000 }
   await inParallel(probes, 16, async at => {
     const key = keyOf(Math.floor((at * records) / probes))
     const value = await raw.get(key, patience)

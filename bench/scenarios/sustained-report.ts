@@ -30,7 +30,8 @@ const sum = (intervals: readonly Interval[], of: (interval: Interval) => number)
   intervals.reduce((total, interval) => total + of(interval), 0)
 
 function totalOf(intervals: readonly Interval[]): Total {
-  const [seconds, bytes] = [sum(intervals, one => one.seconds), sum(intervals, one => one.bytes)]
+  const seconds = sum(intervals, one => one.seconds)
+  const bytes = sum(intervals, one => one.bytes)
   const latencies = Float64Array.from(intervals.flatMap(one => one.latenciesMs)).sort()
   return {
     seconds,

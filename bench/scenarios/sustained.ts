@@ -66,7 +66,8 @@ async function measure(
   report: (interval: Omit<Interval, 'phase'>) => void,
 ): Promise<void> {
   const pid = processes.stores[0]!.child!.pid!
-  const [over, startMs] = [new AbortController(), performance.now()]
+  const over = new AbortController()
+  const startMs = performance.now()
   let before = { ms: startMs, written: bytesWrittenBy(pid) }
   const working = work().finally(() => {
     over.abort()

@@ -63,14 +63,16 @@ export function missesOf({ name, tenth, full }: RowResult): string[] {
     ['writtenBytes', 'the bytes written'],
     ['extraDiskBytes', 'the peak extra disk'],
   ] as const) {
-    const [before, after] = [tenth.cost[field], full.cost[field]]
+    const before = tenth.cost[field]
+    const after = full.cost[field]
     if (after <= growthMax * before || after < smallBytes) continue
     misses.push(
       `${what} grew from ${mib(before)} to ${mib(after)} MiB; the limit is twice as much, or ${mib(smallBytes)} MiB`,
     )
   }
   const growth = Math.max(full.shape.regions / tenth.shape.regions, full.shape.files / tenth.shape.files)
-  const [before, after] = [tenth.cost.cpuSeconds, full.cost.cpuSeconds]
+  const before = tenth.cost.cpuSeconds
+  const after = full.cost.cpuSeconds
   if (after > growth * before) {
     misses.push(
       `CPU time grew from ${before.toFixed(2)} to ${after.toFixed(2)} s, ` +

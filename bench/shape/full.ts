@@ -96,7 +96,8 @@ const jobs: Readonly<Record<string, (full: Full, rows: Rows) => Promise<number>>
   // Without a target, the store scans as for a backup, and computes only the digests.
   backup: async (full, rows) => {
     const { regionRows } = rows.layout
-    const [context, ts] = [await contextOf(full, rows, 0), await full.cluster.pd.tso(1)]
+    const context = await contextOf(full, rows, 0)
+    const ts = await full.cluster.pd.tso(1)
     const isRaw = rows.mode === 'raw'
     const spec = { context, ts, isRaw, sinceTs: tsZero, commitTs: tsZero, resolvedLocks: [], fileBytes: 64 << 20 }
     let found = 0
@@ -149,7 +150,8 @@ async function getAndInsert(full: Full, ratio: number, cacheBytes: number): Prom
   const insert = (rows: Rows, indexes: readonly number[]): Promise<void> =>
     inParallel(indexes.length, 16, async at => {
       const own = inserted[rows.mode]!
-      const [key, value] = [`${keyAfter(indexes[at]!, own.length)}/${ratio}`, rows.value(at)]
+      const key = `${keyAfter(indexes[at]!, own.length)}/${ratio}`
+      const value = rows.value(at)
       own.push([key, value])
       if (rows.mode === 'txn') await client.transact(txn => txn.insert(key, value))
       else if (!(await client.raw.putIfAbsent(key, value)).swapped) throw new BenchError(`${key} existed already`)
@@ -177,7 +179,8 @@ async function moveReplica(full: Full): Promise<void> {
   const { cluster } = full
   const [{ store }, rows] = [cluster, cluster.data.txn]
   const [first, { regionRows }] = [full.updates.end, rows.layout]
-  const [other, dataBytes] = [await cluster.addStore(), full.bytesOf(rows, regionRows)]
+  const other = await cluster.addStore()
+  const dataBytes = full.bytesOf(rows, regionRows)
   const { tableBytes } = store
   const sent = await store.measure(() => moveTo(cluster, rows.engineKey(keyOf(first)), other))
   recordPass(full, 'Raft snapshot', sent, dataBytes)
@@ -186,7 +189,8 @@ async function moveReplica(full: Full): Promise<void> {
     await store.settle()
   })
   await check(full, rows, [first - 1, ...sampleOf(full, first, regionRows)])
-  const [rewritten, name] = [sent.compactedBytes + compactedBytes, 'a replica that leaves: rewritten ÷ data']
+  const rewritten = sent.compactedBytes + compactedBytes
+  const name = 'a replica that leaves: rewritten ÷ data'
   const note = `${mib(rewritten)} MiB, with ${settingsText(fastTimers)}`
   full.record({ name, unit: '×', required: Infinity, note }, rewritten / dataBytes)
 }

@@ -36,9 +36,11 @@ export const settingsText = (settings: Settings): string =>
 async function load(cluster: ShapeCluster, { data, updates }: LargeStore): Promise<void> {
   say(`creating ${count(data.raw.regions + data.txn.regions)} regions`)
   await cluster.start({ txn: 0, raw: 0 })
-  const [commitTs, updateTs] = [await cluster.pd.tso(1), await cluster.pd.tso(1)]
+  const commitTs = await cluster.pd.tso(1)
+  const updateTs = await cluster.pd.tso(1)
   await cluster.store.stop('SIGTERM')
-  const [startedMs, cpuBefore] = [performance.now(), process.cpuUsage()]
+  const startedMs = performance.now()
+  const cpuBefore = process.cpuUsage()
   let loaded = 0
   const onIngested = (rows: number): void => {
     loaded += rows

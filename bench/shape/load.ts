@@ -71,7 +71,8 @@ async function ingest(engine: Engine, selection: Selection, { commitTs, signal, 
   const buffer = Buffer.concat([pool], pool.length + batchBytes)
   let staged: StagedRows | undefined
   let adding = Promise.resolve()
-  let [at, count] = [pool.length, 0]
+  let at = pool.length
+  let count = 0
   /** The engine writes one batch while the next is built. */
   const add = async (): Promise<void> => {
     const target = (staged ??= engine.stage(emptyBytes, emptyBytes))
@@ -106,7 +107,8 @@ async function ingest(engine: Engine, selection: Selection, { commitTs, signal, 
 /** A record of the same size for each value, all with the key of row 0. */
 function poolRecords(rows: Rows, commitTs: Ts): Uint8Array {
   const values = Array.from({ length: poolRows }, (_, at) => rows.value(at))
-  const [key, engineKey] = [rows.wireKey(keyOf(0)), rows.engineKey(keyOf(0))]
+  const key = rows.wireKey(keyOf(0))
+  const engineKey = rows.engineKey(keyOf(0))
   if (rows.mode === 'txn') return recordsOf(PackedRows.of(values.map(value => ({ key, value }))), commitTs)
   const writer = new BatchWriter()
   for (const value of values) writer.put(Cf.Default, engineKey, storedValue(value, 0))

@@ -38,7 +38,8 @@ async function writeBulk(cluster: ShapeCluster, rng: Rng, seconds: number): Prom
   await inParallel(bulk.lanes, bulk.lanes, async () => {
     while (performance.now() - startedMs < 1_000 * seconds) {
       signal.throwIfAborted()
-      const [index, offset] = [rows.oldCount + rng.below(rows.count - rows.oldCount), rng.below(900_000)]
+      const index = rows.oldCount + rng.below(rows.count - rows.oldCount)
+      const offset = rng.below(900_000)
       const batch = range(offset, bulk.rows).map(at => [keyAfter(index, at), rows.value(at)] as const)
       try {
         await client.transact(txn => {

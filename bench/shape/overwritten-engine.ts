@@ -9,11 +9,9 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate as yieldToLoop, setTimeout as sleep } from 'node:timers/promises'
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineStats } from '../../src/engine/api.js'
+import { Cf, type EngineStats } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { baseLevelBytesFor, nextBaseLevelBytes } from '../../src/engine/table-layout.js'
 import { defaultStoreConfig, storeLimits } from '../../src/store/config.js'
 import { CompactionBacklog } from '../../src/store/context/compaction-backlog.js'
@@ -127,7 +125,8 @@ export class OverwrittenEngine {
 
   async #overwrite(passes: number): Promise<OverwriteFigures> {
     const count = Math.round(passes * this.#rows)
-    const [startedMs, writtenBefore] = [performance.now(), writtenOf(this.#engine.stats())]
+    const startedMs = performance.now()
+    const writtenBefore = writtenOf(this.#engine.stats())
     let sumBytes = 0
     for (let done = 0; done < count; done++) {
       await this.#admit()
@@ -144,7 +143,8 @@ export class OverwrittenEngine {
 
   /** Waits until the throttle has admitted one row, which stands for many entries. */
   async #admit(): Promise<void> {
-    const [backlog, isLeader] = [this.#backlog, this.#run.role === 'leader']
+    const backlog = this.#backlog
+    const isLeader = this.#run.role === 'leader'
     for (let left = rowBytes * this.#run.scale; left > 0;) {
       if (this.#nowMs - this.#sampledAtMs >= sampleMs) await this.#sample()
       if (backlog.delaysApplying || (isLeader && backlog.debtBytes >= backlog.debtBytesMax)) {

@@ -54,7 +54,8 @@ export class ScaledStore {
   /** Resolves when the store serves. */
   async start(): Promise<void> {
     this.#signal.throwIfAborted()
-    const [processes, node] = [this.#processes, this.#node]
+    const processes = this.#processes
+    const node = this.#node
     const settings = {
       ...this.settings,
       'server.addr': node.address,
@@ -138,7 +139,8 @@ export class ScaledStore {
 
   /** If `work` restarts the store, the cost is that of the new process. */
   async measure(work: () => Promise<void>): Promise<Cost> {
-    const [child, folder] = [this.#child, this.#folder!]
+    const child = this.#child
+    const folder = this.#folder!
     folder.rescan()
     const { bytes, tablesCreated, metadataWrittenBytes } = folder
     folder.peakBytes = bytes

@@ -76,7 +76,8 @@ async function importRegion(cluster: ShapeCluster, rows: Rows, region: number, e
     })),
   )
   const { context } = await cluster.routeOf(rows.engineKey(imported[0]![0]))
-  const [fileId, commitTs] = [randomBytes(16), isRaw ? tsZero : await cluster.pd.tso(1)]
+  const fileId = randomBytes(16)
+  const commitTs = isRaw ? tsZero : await cluster.pd.tso(1)
   const file = { context, fileId, sequence: 0, commitTs, rows: packed, isDelete: emptyBytes, isLast: true }
   await cluster.call('StageRows', file)
   await cluster.call('IngestFiles', { context, fileIds: [fileId] })
@@ -88,14 +89,16 @@ async function importAndCompact(cluster: ShapeCluster): Promise<Cost> {
     store,
     data: { txn },
   } = cluster
-  const [written, first] = [nearEnds(cluster, 1), txn.regionAt(5 / 8)]
+  const written = nearEnds(cluster, 1)
+  const first = txn.regionAt(5 / 8)
   const failures = async (): Promise<number> => (await store.probe('stats')).rangeCompactions!.failed
   const failuresBefore = await failures()
   let imported: Expected = []
   const cost = await measure(cluster, async () => {
     imported = await importRegion(cluster, txn, 0)
     await commit(cluster, written)
-    const [start, end] = [txn.engineKey(keyOf(first)), txn.engineKey(keyOf(first + compactedRows))]
+    const start = txn.engineKey(keyOf(first))
+    const end = txn.engineKey(keyOf(first + compactedRows))
     await cluster.call('CompactRange', { start, end, isPoll: false })
   })
   if ((await failures()) > failuresBefore || cost.compactedBytes === 0) throw new InvalidRow('the compaction failed')
@@ -174,7 +177,8 @@ async function moveReplica(cluster: ShapeCluster): Promise<Cost> {
   } = cluster
   const first = txn.regionAt(3 / 4)
   const key = txn.engineKey(keyOf(first))
-  const [own, other] = [(await cluster.routeOf(key)).voters[0]!, await cluster.addStore()]
+  const own = (await cluster.routeOf(key)).voters[0]!
+  const other = await cluster.addStore()
   const cost = await measure(cluster, async () => {
     const { tableBytes } = store
     await moveTo(cluster, key, other)

@@ -34,7 +34,8 @@ export function trendsOf(samples: readonly Sample[], seconds: number): Trend[] {
   const trend = (name: string, kind: keyof typeof growthMax, of: (sample: Sample) => number): Trend => {
     const inQuarter = (quarter: number): number =>
       median(samples.filter(sample => Math.min(3, Math.floor((4 * sample.seconds) / seconds)) === quarter).map(of))
-    const [early, late] = [inQuarter(1), inQuarter(3)]
+    const early = inQuarter(1)
+    const late = inQuarter(3)
     const limit = early * growthMax[kind].factor + growthMax[kind].plus
     return { name, early, late, limit, isLevel: late <= limit }
   }

@@ -10,17 +10,14 @@ import { eagerMs, isWanted, noFlush, reportOf, syncMs, tickMs } from '../../src/
 import type { PdClient } from '../../src/pd/api.js'
 import { StorePdAdapter } from '../../src/server/store/store-pd.js'
 import type { ModelGroups } from '../../src/sim/pd-model/model-groups.js'
-import { keyOf } from '../../src/sim/pd-model/model-region.js'
-import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
-import { reportMs } from '../../src/sim/pd-model/model-store.js'
-import type { ModelStore } from '../../src/sim/pd-model/model-store.js'
+import { keyOf, type ModelRegion } from '../../src/sim/pd-model/model-region.js'
+import { reportMs, type ModelStore } from '../../src/sim/pd-model/model-store.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { MismatchSearch } from '../../src/store/heartbeat/mismatch-search.js'
 import { resentPerReport } from '../../src/store/heartbeat/region-heartbeats.js'
 import type { RpcHandlers } from '../../src/transport/api.js'
 import type { ClusterSecret } from '../../src/transport/auth/handshake.js'
-import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
-import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
+import { listenRpc, type RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { reportedMax as linksMax } from '../../src/transport/peers/peer-paths.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
@@ -226,7 +223,8 @@ export class ModelledStore {
 
   async #syncLog(delayMs: number): Promise<void> {
     const { clock } = this.#place.env
-    const [task, nowMs] = [this.#log?.task, clock.wallMs()]
+    const task = this.#log?.task
+    const nowMs = clock.wallMs()
     const atMs = flushMs * Math.floor((nowMs - delayMs) / flushMs)
     const isFlushed = task !== undefined && atMs > this.#flush.atMs
     if (isFlushed) this.#flush = { number: this.#flush.number + 1, atMs, doneAtMs: nowMs }
@@ -259,7 +257,8 @@ export class ModelledStore {
 
   #flushedSpans(): CheckpointSpan[] {
     const { atMs, doneAtMs } = this.#flush
-    const [ts, checkpointTs] = [composeTs(atMs, 0), this.#log?.task?.checkpointTs ?? tsZero]
+    const ts = composeTs(atMs, 0)
+    const checkpointTs = this.#log?.task?.checkpointTs ?? tsZero
     this.#ended = this.#ended.filter(ended => composeTs(ended.atMs, 0) > checkpointTs)
     for (const [region, gainedAtMs] of this.#gainedAtMs)
       if (gainedAtMs + resolvedLagMs <= doneAtMs) this.#gainedAtMs.delete(region)

@@ -79,11 +79,14 @@ export class MovingCluster {
   ): Promise<{ slowestMs: number; tenthsMs: number[] }> {
     const { records, valueBytes } = this.options
     const batch = Math.min(1_000, Math.ceil(fillBatchBytes / valueBytes))
-    const [fromMs, tenthsMs] = [performance.now(), [] as number[]]
-    let [slowestMs, written] = [0, 0]
+    const fromMs = performance.now()
+    const tenthsMs = [] as number[]
+    let slowestMs = 0
+    let written = 0
     await inParallel(Math.ceil(records / batch), inFlight, async index => {
       if (this.karst.bench.signal.aborted) return
-      const [first, startMs] = [index * batch, performance.now()]
+      const first = index * batch
+      const startMs = performance.now()
       const pairs = Array.from({ length: Math.min(batch, records - first) }, (_, at) => order(first + at)).map(
         record => ({ key: keyOf(record), value: this.#valueOf(record) }),
       )

@@ -31,7 +31,9 @@ export async function watchUsage(processes: ProcessCluster, work: () => Promise<
     compactionBytes: 0,
   }
   const refusedByPid = new Map<number, number>()
-  let [samples, stalled, isOver] = [0, 0, false]
+  let samples = 0
+  let stalled = 0
+  let isOver = false
   const sample = async (node: NodeProcess): Promise<void> => {
     const pid = node.child!.pid!
     const page = await metricsOf(node)

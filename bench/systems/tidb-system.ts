@@ -15,7 +15,8 @@ export async function startTidb(
   options: Omit<TidbOptions, 'program' | 'folder'>,
   config?: string,
 ): Promise<TidbProcess> {
-  const [program, folder] = [await tidbProgram(), newFolder(bench, 'tidb')]
+  const program = await tidbProgram()
+  const folder = newFolder(bench, 'tidb')
   // IMPORT INTO must not look for the metadata service of a cloud.
   process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
   const path = join(folder, 'tidb.toml')
@@ -85,7 +86,8 @@ export function readSysbench(output: string): LoadFigures {
     if (found === undefined) throw new BenchError(`cannot parse the output of sysbench:\n${output}`)
     return Number(found)
   }
-  const [operations, seconds] = [number(/transactions:\s+(\d+)/), number(/total time:\s+([\d.]+)s/)]
+  const operations = number(/transactions:\s+(\d+)/)
+  const seconds = number(/total time:\s+([\d.]+)s/)
   return {
     operations,
     seconds,

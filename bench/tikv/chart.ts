@@ -125,7 +125,8 @@ function drawPanel(name: FigureName, outcomes: readonly Outcome[], left: number)
 function drawCurves(curves: readonly Curve[], top: number): string[] {
   const points = curves.flatMap(curve => curve.points)
   const sizes = [...new Set(points.map(point => point.stores))]
-  const [smallest, largest] = [Math.min(...sizes), Math.max(...sizes)]
+  const smallest = Math.min(...sizes)
+  const largest = Math.max(...sizes)
   const ratioMax = Math.ceil(Math.max(largest / smallest, ...points.map(point => point.ratio)))
   const x = (stores: number): number => plot.left + (plot.width * stores) / largest
   const y = (ratio: number): number => top + plot.top + plot.height * (1 - ratio / ratioMax)

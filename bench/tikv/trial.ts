@@ -225,7 +225,8 @@ export class Trial<Outcome> {
     await onEach(`${row.name}: overwriting for ${minutes} minutes`, sides, side => overwrite(bench, rows, side))
     const { sqlPort } = sides[0]!
     const bytes = sqlPort === undefined ? records * (keyBytes + valueBytes) : await tableBytesOf(sqlPort, bench.signal)
-    const [mib, cacheMib] = [bytes / 2 ** 20, this.#cacheMibOf(row)!]
+    const mib = bytes / 2 ** 20
+    const cacheMib = this.#cacheMibOf(row)!
     this.remarks.add(
       `The ${fixed(records)} ${sqlPort === undefined ? 'rows of each kind of key' : 'SQL rows'} have ${fixed(mib)} MiB of keys and values in each store, ` +
         `which is ${fixed(mib / cacheMib)} times its ${fixed(cacheMib)} MiB of caches. ` +

@@ -74,7 +74,8 @@ export class RandomWrites {
   /** Overwrites uniformly random rows. Each writer has its own rows, so that the last write of each is known. */
   async overwrite(durationMs: number): Promise<void> {
     const { records, batchKeys, writers, seed, signal } = this.#plan
-    const [rng, untilMs] = [new Rng(seed), performance.now() + durationMs]
+    const rng = new Rng(seed)
+    const untilMs = performance.now() + durationMs
     await inParallel(writers, writers, async writer => {
       const next = (): number => writer + writers * rng.below(Math.ceil((records - writer) / writers))
       while (performance.now() < untilMs && !signal.aborted)
@@ -86,7 +87,8 @@ export class RandomWrites {
   async audit(): Promise<string> {
     const [versions, { records }] = [this.#versions, this.#plan]
     const rows = this.#client.raw.scan()[Symbol.asyncIterator]()
-    let [row, verified] = [await rows.next(), 0]
+    let row = await rows.next()
+    let verified = 0
     for (let record = 0; record < records; record++) {
       const found = row.done !== true && Buffer.from(row.value.key).toString() === keyOf(record) ? row.value : undefined
       if (found !== undefined) row = await rows.next()

@@ -1,6 +1,5 @@
 /** Gives every failure one JSON form and an HTTP status. */
-import { KarstError, KeyspaceReplacedError } from '../client/errors.js'
-import type { KarstErrorCode } from '../client/errors.js'
+import { KarstError, KeyspaceReplacedError, type KarstErrorCode } from '../client/errors.js'
 import { PdUnavailableError } from '../pd/api.js'
 
 /** The codes that the client library lacks. */

@@ -1,10 +1,8 @@
 /** Builds the OpenAPI 3.1 document from the routes and their schemas. */
-import { toJsonSchema, toJsonSchemaDefs } from '@valibot/to-json-schema'
-import type { ConversionConfig, JsonSchema } from '@valibot/to-json-schema'
+import { toJsonSchema, toJsonSchemaDefs, type ConversionConfig, type JsonSchema } from '@valibot/to-json-schema'
 import { karstVersion } from '../runtime/version.js'
 import { statuses } from './errors.js'
-import { routes } from './routes.js'
-import type { Route } from './routes.js'
+import { routes, type Route } from './routes.js'
 import { namedSchemas } from './schemas.js'
 
 const refOf = (name: string): string => `#/components/schemas/${name}`

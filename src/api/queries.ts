@@ -1,14 +1,12 @@
 /** Turns a query, which is JSON data, into calls of the query builder. Each operator comes from a fixed list. */
-import { count } from '../client/table/expressions.js'
-import type { Aggregate, Condition, Expr, Fields } from '../client/table/expressions.js'
+import { count, type Aggregate, type Condition, type Expr, type Fields } from '../client/table/expressions.js'
 import { Query } from '../client/table/query.js'
 import type { ColumnType, Value } from '../client/table/values.js'
 import { ApiError, invalid } from './errors.js'
 import { apiLimits } from './limits.js'
 import type { Page } from './page.js'
 import type { Shape } from './schemas.js'
-import { jsonOfRow } from './tables.js'
-import type { JsonTable, Row } from './tables.js'
+import { jsonOfRow, type JsonTable, type Row } from './tables.js'
 
 type Request = Shape<'QueryRead'>
 

@@ -19,8 +19,7 @@ import { Page } from './page.js'
 import { runQuery } from './queries.js'
 import type { Shape } from './schemas.js'
 import type { SharedSnapshot } from './shared-snapshots.js'
-import { jsonOfRow } from './tables.js'
-import type { JsonTable } from './tables.js'
+import { jsonOfRow, type JsonTable } from './tables.js'
 
 type Result = Shape<'ReadResult'>
 

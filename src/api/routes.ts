@@ -1,8 +1,7 @@
 /** The table of routes. The server, the OpenAPI document and the reference page all follow from it. */
 import type * as v from 'valibot'
 import type { Right } from './access.js'
-import { WatchParameters } from './schemas.js'
-import type { namedSchemas } from './schemas.js'
+import { WatchParameters, type namedSchemas } from './schemas.js'
 
 export interface Route {
   readonly method: 'GET' | 'POST'

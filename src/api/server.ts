@@ -1,7 +1,6 @@
 /** The listener: TLS, the limits on connections, and a graceful stop. */
 import { once } from 'node:events'
-import { createServer, maxHeaderSize, STATUS_CODES } from 'node:http'
-import type { Server, ServerResponse } from 'node:http'
+import { createServer, maxHeaderSize, STATUS_CODES, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -13,8 +12,7 @@ import { StartupError } from '../runtime/process/startup-error.js'
 import type { Access } from './access.js'
 import { App, errorResponse } from './app.js'
 import { ApiError, failureOf, invalid, statuses } from './errors.js'
-import { apiLimits, capacities } from './limits.js'
-import type { Capacities } from './limits.js'
+import { apiLimits, capacities, type Capacities } from './limits.js'
 
 /** PEM text. With `ca`, clients may present a certificate that it has signed. */
 export interface HttpsKeys {
@@ -80,7 +78,8 @@ function refuseMalformed(cause: Error, socket: Duplex & { readonly _httpMessage?
   const unfinished = socket._httpMessage
   if (socket.writable && !unfinished?.headersSent && !unfinished?.req.complete) {
     const error = failureOf(malformed(cause))
-    const [status, body] = [statuses[error.code], `${JSON.stringify({ error })}\n`]
+    const status = statuses[error.code]
+    const body = `${JSON.stringify({ error })}\n`
     const headers = `Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close`
     socket.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${body}`)
   }

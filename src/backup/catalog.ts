@@ -1,14 +1,10 @@
 /** Finds, lists and verifies the backups of a location. */
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { physicalOf, type Ts } from '../common/ids.js'
 import { BackupError, isArchived, isDamage } from './errors.js'
-import { BackupFolder, missing } from './format.js'
-import type { Manifest } from './format.js'
-import { checkFiles, checkQuickly, piecesOf, selectFiles, totalOf } from './pieces.js'
-import type { CheckOptions } from './pieces.js'
+import { BackupFolder, missing, type Manifest } from './format.js'
+import { checkFiles, checkQuickly, piecesOf, selectFiles, totalOf, type CheckOptions } from './pieces.js'
 import type { BackupStorage } from './storage/api.js'
-import { Tasks } from './tasks.js'
-import type { WorkOptions } from './tasks.js'
+import { Tasks, type WorkOptions } from './tasks.js'
 
 export const planPath = 'plan.json'
 export const manifestPath = 'manifest.json'

@@ -2,8 +2,7 @@
  * Keeps a clone's backups out of its original's location, where a restore would take them for the newest. A running log has its own check
  * (logbackup/pd/homes.ts). Without one, each manifest records the homes of PD's members, and the next backup compares them.
  */
-import { haveAllMoved } from '../logbackup/pd/homes.js'
-import type { Homes } from '../logbackup/pd/homes.js'
+import { haveAllMoved, type Homes } from '../logbackup/pd/homes.js'
 import { newestBackup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError, isArchived, isDamage } from './errors.js'

@@ -5,33 +5,25 @@ import { PdWrites } from '../client/pd-writes.js'
 import { RawClient } from '../client/raw-client.js'
 import { outcomeError } from '../client/raw-scan.js'
 import type { Build, CallKind, CallSettings, Outcome } from '../client/routing/region-call.js'
-import { openRouter } from '../client/routing/router.js'
-import type { Router } from '../client/routing/router.js'
+import { openRouter, type Router } from '../client/routing/router.js'
 import { Background } from '../client/txn/background.js'
-import { TxnCalls } from '../client/txn/calls.js'
-import type { Deadline } from '../client/txn/calls.js'
-import { LockResolver } from '../client/txn/lock-resolver.js'
-import type { Passes } from '../client/txn/lock-resolver.js'
+import { TxnCalls, type Deadline } from '../client/txn/calls.js'
+import { LockResolver, type Passes } from '../client/txn/lock-resolver.js'
 import { compareBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Env } from '../common/env.js'
-import { isRegionError } from '../common/errors.js'
-import type { RefusalCode } from '../common/errors.js'
+import { isRegionError, type RefusalCode } from '../common/errors.js'
 import type { StoreId, Ts } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import type { Region } from '../common/cluster/region.js'
-import { PackedRows } from '../common/encoding/rows.js'
-import type { Row } from '../common/encoding/rows.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { isBeforeEnd } from '../common/keys/key-range.js'
+import { PackedRows, type Row } from '../common/encoding/rows.js'
+import { type KeyRange, isBeforeEnd } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { viewOf } from '../gateway/keys/key-view.js'
-import { PdRefusedError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
+import { PdRefusedError, type PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { defaultStoreConfig } from '../store/config.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
-import { anyMember, expecting, storeRef } from '../transport/api.js'
-import type { RpcChannel } from '../transport/api.js'
+import { anyMember, expecting, storeRef, type RpcChannel } from '../transport/api.js'
 import type { ExportRange, ExportTarget } from '../wire/bulk-messages.js'
 import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../wire/messages.js'
 import { restorePdWrites } from '../wire/restore-writes.js'
@@ -94,7 +86,8 @@ export const attemptMs = 10_000
 
 /** The store that leads an engine key. */
 export function leaderAt(regions: readonly LedRegion[], key: Uint8Array): number {
-  let [low, high] = [0, regions.length - 1]
+  let low = 0
+  let high = regions.length - 1
   while (low < high) {
     const middle = (low + high) >> 1
     if (compareBytes(key, regions[middle]!.endKey) < 0) high = middle
@@ -145,7 +138,8 @@ export class ClusterLink {
       this.close = base.close
       return
     }
-    const [aborts, background] = [new AbortWatch(), new Background()]
+    const aborts = new AbortWatch()
+    const background = new Background()
     const { pool, router } = openRouter({ ...parts, aborts, isMaintenance: true })
     this.router = router
     this.metadata = new RawClient(router, keyspaceMax, timeoutMs)

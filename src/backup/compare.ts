@@ -17,16 +17,11 @@ import type { ClusterLink } from './cluster-link.js'
 import type { Contents } from './contents.js'
 import { isDamage } from './errors.js'
 import { sstFileBytes } from './format.js'
-import { addKey, emptyDigest, sameDigest, sumDigests } from './key-digest.js'
-import type { KeyDigest } from './key-digest.js'
-import { FileMarks, listFiles, totalOf } from './pieces.js'
-import type { ListedFile } from './pieces.js'
-import { countSegments, visitSegments } from './segments.js'
-import type { Segment } from './segments.js'
-import { describeKey } from './spaces.js'
-import type { RowKind } from './spaces.js'
-import { Tasks } from './tasks.js'
-import type { WorkOptions } from './tasks.js'
+import { addKey, emptyDigest, sameDigest, sumDigests, type KeyDigest } from './key-digest.js'
+import { FileMarks, listFiles, totalOf, type ListedFile } from './pieces.js'
+import { countSegments, visitSegments, type Segment } from './segments.js'
+import { describeKey, type RowKind } from './spaces.js'
+import { Tasks, type WorkOptions } from './tasks.js'
 
 export interface Comparison {
   /** Describes a row that the restore has not written. */
@@ -69,9 +64,11 @@ async function digestsOf(
   commitTs: Ts,
 ): Promise<Digests | undefined> {
   if (file?.rowSum === undefined) return undefined
-  const [send, asKeyspace] = [link.exporter('latest'), file.piece.move?.fromId]
+  const send = link.exporter('latest')
+  const asKeyspace = file.piece.move?.fromId
   const spec = { isRaw: kind === 'raw', end, sinceTs: tsZero, fileBytes: 2 * sstFileBytes, commitTs, asKeyspace }
-  let [keys, rows] = [emptyDigest(), emptyDigest()]
+  let keys = emptyDigest()
+  let rows = emptyDigest()
   for (let from = start; compareBytes(from, end) < 0;) {
     const { value, route } = await send(undefined, { ...spec, start: from })
     const [keyDigest, , rowDigest] = value.digests
@@ -222,7 +219,8 @@ class Comparer {
         return []
       },
     )
-    let [next, current] = [0, 0]
+    let next = 0
+    let current = 0
     for await (const { rows, commitTs, bytes } of this.#link.txnRows(
       expected.map(({ key }) => key),
       'latest',

@@ -6,13 +6,10 @@ import { Registry } from '../meta/registry.js'
 import type { Backup } from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
-import { byFirstKey, spaceOfFile } from './format.js'
-import type { DataFile, FileGroup, FileKind } from './format.js'
+import { byFirstKey, spaceOfFile, type DataFile, type FileGroup, type FileKind } from './format.js'
 import type { KeyDigest } from './key-digest.js'
-import { groupsIn, piecesOf, selectFiles } from './pieces.js'
-import type { Piece } from './pieces.js'
-import { spaceOf } from './spaces.js'
-import type { RowKind } from './spaces.js'
+import { groupsIn, piecesOf, selectFiles, type Piece } from './pieces.js'
+import { spaceOf, type RowKind } from './spaces.js'
 
 /** Some of the files of one backup. */
 export type FileSet = readonly Piece[]
@@ -82,7 +79,8 @@ export function contentsOf(chain: readonly Backup[], { only, removed }: Selectio
   const filesOf = (backup: Backup, ...kinds: FileKind[]): FileSet =>
     selectFiles(piecesOf(backup), file => kinds.includes(file.kind) && isSelected(file))
   const last = chain.at(-1)!
-  const [steps, raw] = [chain.map(backup => filesOf(backup, 'put', 'delete')), filesOf(last, 'raw')]
+  const steps = chain.map(backup => filesOf(backup, 'put', 'delete'))
+  const raw = filesOf(last, 'raw')
   const spaces = [...spacesOf('txn', steps), ...spacesOf('raw', [raw])]
   // A keyspace that is restored alone must also be empty where the backup has no rows.
   for (const [at, { start }] of (only === undefined ? [] : keyspaceRanges(only)).entries()) {

@@ -4,19 +4,24 @@ import { assert } from '../common/assert.js'
 import type { Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import type { ClusterLink } from './cluster-link.js'
-import { copyAll, copyChanges, copyRaw } from './copy-range.js'
-import type { Copy } from './copy-range.js'
+import { copyAll, copyChanges, copyRaw, type Copy } from './copy-range.js'
 import { exportDirectly } from './direct.js'
 import { isDamage, undefinedIfDamaged } from './errors.js'
-import { storedFiles } from './format.js'
-import type { BackupFolder, DataFile, Manifest, Part, PieceRecord, Plan, Sections } from './format.js'
+import {
+  storedFiles,
+  type BackupFolder,
+  type DataFile,
+  type Manifest,
+  type Part,
+  type PieceRecord,
+  type Plan,
+  type Sections,
+} from './format.js'
 import { emptyDigest, sumDigests } from './key-digest.js'
 import { sectionFolder, writePiece } from './pieces.js'
-import { expectedRanges, visitSections } from './sections.js'
-import type { LedRange } from './sections.js'
+import { expectedRanges, visitSections, type LedRange } from './sections.js'
 import type { StoreAccess } from './store-access.js'
-import { Tasks } from './tasks.js'
-import type { WorkOptions } from './tasks.js'
+import { Tasks, type WorkOptions } from './tasks.js'
 
 export interface Route {
   readonly link: ClusterLink

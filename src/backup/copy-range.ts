@@ -4,8 +4,7 @@ import type { Ts } from '../common/ids.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import type { ClusterLink, Page } from './cluster-link.js'
 import { BackupError } from './errors.js'
-import { FileWriter } from './format.js'
-import type { BackupFolder, Part } from './format.js'
+import { FileWriter, type BackupFolder, type Part } from './format.js'
 import { addKey, emptyDigest } from './key-digest.js'
 import type { Tasks } from './tasks.js'
 
@@ -26,7 +25,8 @@ export async function copyRaw({ link, folder, tasks }: Copy, range: KeyRange): P
 }
 
 export async function copyAll({ link, folder, tasks, ts }: Copy, range: KeyRange): Promise<Part> {
-  const [writer, digest] = [new FileWriter(folder, 'put'), emptyDigest()]
+  const writer = new FileWriter(folder, 'put')
+  const digest = emptyDigest()
   for await (const { rows, commitTs, bytes } of link.txnPages(range, ts, { needCommitTs: true })) {
     for (const [at, { key }] of rows.entries()) addKey(digest, key, commitTs[at])
     await writer.add(rows)
@@ -37,8 +37,10 @@ export async function copyAll({ link, folder, tasks, ts }: Copy, range: KeyRange
 
 /** Compares the keys at both timestamps, and reads the values of those that were committed in between. */
 export async function copyChanges({ link, folder, tasks, ts }: Copy, range: KeyRange, baseTs: Ts): Promise<Part> {
-  const [puts, deletes] = [new FileWriter(folder, 'put'), new FileWriter(folder, 'delete')]
-  const [digest, baseDigest] = [emptyDigest(), emptyDigest()]
+  const puts = new FileWriter(folder, 'put')
+  const deletes = new FileWriter(folder, 'delete')
+  const digest = emptyDigest()
+  const baseDigest = emptyDigest()
   const basePages = link.txnPages(range, baseTs, { keysOnly: true, needCommitTs: true })
   let base: Page = { rows: [], commitTs: [], bytes: 0 }
   let baseAt = 0

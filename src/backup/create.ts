@@ -1,15 +1,21 @@
 import { textKey } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { restoreRecordKey, unfinishedRestoreText } from '../meta/files/restore-record.js'
-import { backupFolders, chainOf, manifestPath, nameOf, planPath, summaryOf } from './catalog.js'
-import type { Backup, Summary } from './catalog.js'
+import {
+  backupFolders,
+  chainOf,
+  manifestPath,
+  nameOf,
+  planPath,
+  summaryOf,
+  type Backup,
+  type Summary,
+} from './catalog.js'
 import type { ClusterLink } from './cluster-link.js'
 import { checkNotClone, homesOf } from './clone-check.js'
-import { copyCluster } from './copy-cluster.js'
-import type { Route } from './copy-cluster.js'
+import { copyCluster, type Route } from './copy-cluster.js'
 import { BackupError, undefinedIfDamaged } from './errors.js'
-import { BackupFolder } from './format.js'
-import type { DataFile, Manifest, Plan } from './format.js'
+import { BackupFolder, type DataFile, type Manifest, type Plan } from './format.js'
 import { GcBarriers } from './gc-barriers.js'
 import { isHistoryBroken } from './history-check.js'
 import { sameVersions } from './key-digest.js'

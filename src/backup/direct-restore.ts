@@ -9,14 +9,11 @@ import { tsZero } from '../common/keys/ts-codec.js'
 import { inKeyspace, keyspaceIdOf } from '../meta/keyspaces.js'
 import type { BackupRange } from '../wire/bulk-messages.js'
 import type { RpcResult } from '../wire/messages.js'
-import { refusalCodeOf } from './cluster-link.js'
-import type { ClusterLink, Leader } from './cluster-link.js'
-import { storedFiles } from './format.js'
-import type { BackupFolder, DataFile } from './format.js'
+import { refusalCodeOf, type ClusterLink, type Leader } from './cluster-link.js'
+import { storedFiles, type BackupFolder, type DataFile } from './format.js'
 import type { IngestAttempts } from './ingest-attempts.js'
 import type { Move } from './pieces.js'
-import { reasonOf } from './store-access.js'
-import type { StoreAccess } from './store-access.js'
+import { reasonOf, type StoreAccess } from './store-access.js'
 
 export interface DirectRestore {
   readonly link: ClusterLink
@@ -107,7 +104,8 @@ async function stage(
   { region, storeId }: Leader,
   range: Omit<BackupRange, 'context'>,
 ): Promise<RpcResult<'StageBackup'> | undefined> {
-  const [target, startedMs] = [await access.target(folder), link.router.nowMs]
+  const target = await access.target(folder)
+  const startedMs = link.router.nowMs
   const { regionId, epoch, peers } = region
   const calls = peers.map(peer =>
     link.callStoreById(

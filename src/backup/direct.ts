@@ -7,12 +7,9 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import type { Responses } from '../wire/messages.js'
 import type { Copy } from './copy-range.js'
-import { sstFileBytes } from './format.js'
-import type { DataFile, FileKind, Part } from './format.js'
-import { sumDigests } from './key-digest.js'
-import type { KeyDigest } from './key-digest.js'
-import { internalRange } from './spaces.js'
-import type { RowKind } from './spaces.js'
+import { sstFileBytes, type DataFile, type FileKind, type Part } from './format.js'
+import { sumDigests, type KeyDigest } from './key-digest.js'
+import { internalRange, type RowKind } from './spaces.js'
 import type { StoreAccess } from './store-access.js'
 
 type Exported = Responses['Export']['files'][number]
@@ -88,7 +85,9 @@ export async function exportDirectly(
       sum: digests[index]?.sum ?? 0,
       versions: digests[index + 3]?.sum,
     })
-    const [digest, baseDigest, rowDigest] = [at(0), at(1), digests[2]]
+    const digest = at(0)
+    const baseDigest = at(1)
+    const rowDigest = digests[2]
     const part = { files: dataFiles(kind, files, rowDigest?.sum), digest, baseDigest }
     parts.push(part)
     from = resume ?? endWithin(end, region)

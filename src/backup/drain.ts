@@ -1,10 +1,8 @@
 /** Ends the writes of restores that the stores have admitted and not yet applied (docs/design/ingest.md#late-requests). */
 import { outcomeError } from '../client/raw-scan.js'
 import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
-import { isBeforeEnd } from '../common/keys/key-range.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { attemptMs } from './cluster-link.js'
-import type { ClusterLink } from './cluster-link.js'
+import { isBeforeEnd, type KeyRange } from '../common/keys/key-range.js'
+import { attemptMs, type ClusterLink } from './cluster-link.js'
 import { inLanes } from './log/log-folder.js'
 
 const lanes = 32

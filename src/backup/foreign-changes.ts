@@ -9,8 +9,7 @@ import type { ClusterLink, ReadTs } from './cluster-link.js'
 import { sstFileBytes } from './format.js'
 import { cutSections, expectedRanges, visitSections } from './sections.js'
 import { describeKey } from './spaces.js'
-import { Tasks } from './tasks.js'
-import type { WorkOptions } from './tasks.js'
+import { Tasks, type WorkOptions } from './tasks.js'
 
 interface Found {
   /** Describes a change that the restore has not made. */
@@ -51,7 +50,8 @@ export async function countKeys(link: ClusterLink, range: KeyRange, options: Wor
   const tasks = new Tasks(options, 0, await link.upStores())
   const count = async (part: KeyRange): Promise<number> =>
     (await unchangedKeys(link, part, await link.pd.tso(1))) ?? (await scan(link, part, 'latest', tsMax)).keys
-  let [keys, from] = [0, range.start]
+  let keys = 0
+  let from = range.start
   const countUpTo = async (cuts: readonly Uint8Array[]): Promise<void> => {
     const parts = cuts.map((end, at) => ({ start: cuts[at - 1] ?? from, end }))
     tasks.expect(parts.length)

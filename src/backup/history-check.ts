@@ -1,6 +1,5 @@
 import { gapAt, gapsOfBounds } from '../meta/tso-gaps.js'
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { physicalOf, type Ts } from '../common/ids.js'
 import type { PdClient } from '../pd/api.js'
 import type { Manifest } from './format.js'
 

@@ -2,8 +2,7 @@
 import { KarstError, OverloadedError } from '../client/errors.js'
 import { isOverload } from '../client/flow/flight.js'
 import { errorOf } from '../client/routing/region-call.js'
-import { peerOnStore } from '../common/cluster/region.js'
-import type { Region } from '../common/cluster/region.js'
+import { peerOnStore, type Region } from '../common/cluster/region.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { errorText } from '../common/error-text.js'
 import { isRegionError } from '../common/errors.js'
@@ -15,8 +14,7 @@ import { isBeforeEnd } from '../common/keys/key-range.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { readU32 } from '../common/encoding/u32.js'
 import type { Requests } from '../wire/messages.js'
-import { refusalCodeOf } from './cluster-link.js'
-import type { ClusterLink } from './cluster-link.js'
+import { refusalCodeOf, type ClusterLink } from './cluster-link.js'
 import { BackupError } from './errors.js'
 import type { FileKind } from './format.js'
 import { IngestAttempts } from './ingest-attempts.js'
@@ -59,7 +57,8 @@ class SortedRows {
     const offsets = this.#offsets
     const fits = (row: number): boolean =>
       offsets[row + 1]! - offsets[first]! <= batchBytesMax && isBeforeEnd(this.engineKey(row), endKey)
-    let [end, limit] = [first + 1, Math.min(first + batchRowsMax, offsets.length - 1)]
+    let end = first + 1
+    let limit = Math.min(first + batchRowsMax, offsets.length - 1)
     while (end < limit) {
       const middle = (end + limit) >>> 1
       if (fits(middle)) end = middle + 1
@@ -139,7 +138,8 @@ async function stageRegion(
   const { regionId, epoch, endKey } = region
   const { peerId } = peerOnStore(region, storeId)!
   const context = { regionId, epoch, peerId, timeoutMs: link.timeoutMs }
-  const [fileId, commitTs] = [link.env.random.bytes(16), kind === 'raw' ? tsZero : versionTs]
+  const fileId = link.env.random.bytes(16)
+  const commitTs = kind === 'raw' ? tsZero : versionTs
   let end = first
   for (let sequence = 0, isLast = false; !isLast; sequence++) {
     const rows = sorted.batch(end, region)

@@ -2,11 +2,9 @@
 import { toHex } from '../common/encoding/bytes.js'
 import { keyspaceRanges, keyspacesOf } from '../meta/keyspaces.js'
 import { Registry } from '../meta/registry.js'
-import { PdRefusedError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
+import { PdRefusedError, type PdClient } from '../pd/api.js'
 import type { BundleJson, RuleJson } from '../pd/core/rules/placement-json.js'
-import { isFenceRefusal } from './cluster-link.js'
-import type { ClusterLink } from './cluster-link.js'
+import { isFenceRefusal, type ClusterLink } from './cluster-link.js'
 import type { Manifest } from './format.js'
 import type { RegistryAt } from './registry-at.js'
 
@@ -23,7 +21,8 @@ export function copiedRules(rules: readonly RuleJson[], fromId: number, toId: nu
     const [toStart, toEnd] = hexRanges(toId)[at]!
     const moved = (key: string): string => toStart.substring(0, 8) + key.substring(8)
     return rules.flatMap(rule => {
-      const [from, to] = [rule.start_key, rule.end_key || 'G']
+      const from = rule.start_key
+      const to = rule.end_key || 'G'
       if (from >= end || to <= start || (from <= toStart && to >= toEnd)) return []
       return {
         ...rule,

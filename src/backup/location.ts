@@ -3,8 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { identityPath } from '../logbackup/format/continuous.js'
 import { backupFolders, manifestPath, planPath } from './catalog.js'
 import { BackupError, isArchived, isDamage } from './errors.js'
-import { readDocument, writeDocument } from './format.js'
-import type { LocationIdentity, Manifest, Plan } from './format.js'
+import { readDocument, writeDocument, type LocationIdentity, type Manifest, type Plan } from './format.js'
 import type { BackupStorage } from './storage/api.js'
 
 /** The name of the newest finished backup of each cluster, by cluster id. @param onArchived  gets each archived manifest */

@@ -2,10 +2,16 @@
  * The list of a backup's files, which is read in *pieces*. The manifest of a backup with several sections (sections.ts) names one piece
  * for each, with its checksum and totals. The files that a manifest lists itself count as one more piece.
  */
-import { isDamage } from './errors.js'
-import type { BackupError } from './errors.js'
-import { spaceHexOf } from './format.js'
-import type { BackupFolder, DataFile, FileGroup, Manifest, PieceRecord, StoredFile } from './format.js'
+import { isDamage, type BackupError } from './errors.js'
+import {
+  spaceHexOf,
+  type BackupFolder,
+  type DataFile,
+  type FileGroup,
+  type Manifest,
+  type PieceRecord,
+  type StoredFile,
+} from './format.js'
 import { inLanes } from './log/log-folder.js'
 
 export interface Move {

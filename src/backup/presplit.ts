@@ -9,8 +9,7 @@ import { isInSharedSpace } from '../common/keys/row-kinds.js'
 import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
 import type { ClusterLink, SplitSizes } from './cluster-link.js'
 import { byFirstKey, fileBytes, spaceOfFile } from './format.js'
-import { groupsIn, totalOf } from './pieces.js'
-import type { Piece } from './pieces.js'
+import { groupsIn, totalOf, type Piece } from './pieces.js'
 import type { WorkOptions } from './tasks.js'
 
 const regionsPerStore = 2
@@ -79,7 +78,8 @@ export async function presplit(
     await split(link, bounds)
     const stores = await link.upStores()
     const created = new Set<RegionId>()
-    let [made, fruitless] = [0, 0]
+    let made = 0
+    let fruitless = 0
     const scatterCreated = async (leftMax: number): Promise<void> => {
       if (stores > 1 && created.size > 0) fruitless = (await scatter(link, [...created], leftMax)) ? 0 : fruitless + 1
       created.clear()

@@ -5,17 +5,23 @@
  * present shows it to be unneeded, and never because another one is absent.
  */
 import { assert } from '../common/assert.js'
-import { composeTs, physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import { logFolders, numberedPath } from '../logbackup/format/continuous.js'
-import { chainOf, listBackups, manifestPath, nameOf, planPath } from './catalog.js'
-import type { Summary } from './catalog.js'
+import { chainOf, listBackups, manifestPath, nameOf, planPath, type Summary } from './catalog.js'
 import { Deleter } from './deleter.js'
 import { BackupError, isArchived } from './errors.js'
 import { checkOneCluster } from './location.js'
-import { damageText, isRestorable, isUnlisted, logAt, logCheckFolder, readLogs, timeText } from './points/intervals.js'
-import type { Log } from './points/intervals.js'
+import {
+  damageText,
+  isRestorable,
+  isUnlisted,
+  logAt,
+  logCheckFolder,
+  readLogs,
+  timeText,
+  type Log,
+} from './points/intervals.js'
 import { pruneLog } from './log/prune-log.js'
 import { restorableOf } from './log/restorable.js'
 import type { BackupStorage } from './storage/api.js'

@@ -7,8 +7,7 @@ import { listText } from '../common/error-text.js'
 import { PdRefusedError } from '../pd/api.js'
 import { matches } from '../pd/core/rules/constraints.js'
 import type { BundleJson, RuleJson } from '../pd/core/rules/placement-json.js'
-import { defaultGroup, defaultRuleId } from '../pd/core/rules/rule.js'
-import type { ConstraintOp } from '../pd/core/rules/rule.js'
+import { defaultGroup, defaultRuleId, type ConstraintOp } from '../pd/core/rules/rule.js'
 import type { StoreMeta } from '../wire/messages.js'
 import type { ClusterLink } from './cluster-link.js'
 
@@ -70,7 +69,8 @@ export function planPlacement(
   target: readonly BundleJson[],
   stores: readonly Store[],
 ): PlacementPlan {
-  const [wanted, present] = [voterRules(source), voterRules(target)]
+  const wanted = voterRules(source)
+  const present = voterRules(target)
   const names = wanted.map(nameOf).join(', ') || 'none'
   const changesDefault = !isPlain(wanted) && !isSame(wanted.find(isDefault), present.find(isDefault))
   const obstacle =

@@ -3,14 +3,11 @@
  * few sections at a time, so its memory does not follow the size of the cluster.
  */
 import { toHex } from '../common/encoding/bytes.js'
-import { intersection } from '../common/keys/key-range.js'
-import type { KeyRange } from '../common/keys/key-range.js'
+import { intersection, type KeyRange } from '../common/keys/key-range.js'
 import { knob, knobValue } from '../common/knobs.js'
-import { leaderAt } from './cluster-link.js'
-import type { ClusterLink, LedRegion } from './cluster-link.js'
+import { leaderAt, type ClusterLink, type LedRegion } from './cluster-link.js'
 import type { Sections } from './format.js'
-import { cutRange, dataRanges } from './spaces.js'
-import type { RowKind } from './spaces.js'
+import { cutRange, dataRanges, type RowKind } from './spaces.js'
 import type { Tasks } from './tasks.js'
 
 const sectionRegions = knob('backup.section.regions', { usual: 256, least: 1 })

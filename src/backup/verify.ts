@@ -1,8 +1,7 @@
 /** Reads the files of a location, and finds those that are lost or damaged. It needs no cluster. */
 import type { Ts } from '../common/ids.js'
 import { logFolders } from '../logbackup/format/continuous.js'
-import { chainOf, listBackups, problemsMax, summaryOf, verifyChain } from './catalog.js'
-import type { Backup, Summary } from './catalog.js'
+import { chainOf, listBackups, problemsMax, summaryOf, verifyChain, type Backup, type Summary } from './catalog.js'
 import { BackupError, isDamage } from './errors.js'
 import {
   isRestorable,
@@ -12,14 +11,14 @@ import {
   logFoldersOf,
   readLogs,
   timeText,
+  type Log,
+  type RestorableLog,
 } from './points/intervals.js'
-import type { Log, RestorableLog } from './points/intervals.js'
 import { storesAtOnce } from './log/log-folder.js'
 import { plainBytesOf } from './log/replay.js'
 import { piecesOf, totalOf } from './pieces.js'
 import type { BackupStorage } from './storage/api.js'
-import { Tasks } from './tasks.js'
-import type { WorkOptions } from './tasks.js'
+import { Tasks, type WorkOptions } from './tasks.js'
 
 export interface Verified {
   readonly summary: Summary

@@ -1,6 +1,5 @@
 /** `--mode` and `--keyspace`: which of the cluster's keys a command means. See docs/design/key-views.md. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { findKeyspace } from '../client/keyspace-names.js'
 import { v1Keyspace } from '../client/v1-keyspace.js'
 import { concatBytes, emptyBytes, toHex } from '../common/encoding/bytes.js'

@@ -1,5 +1,4 @@
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { usageError } from '../runtime/process/command-error.js'
 import { tlsVariables } from '../security/command-tls.js'
 

@@ -8,8 +8,7 @@ import { PackedKeys, keyHeaderBytes, writeKeyLength } from '../common/encoding/p
 import { keyspaceBounds, wireKey, wireKeyOfText, wirePrefixBytes, writeWirePrefix } from '../rawkv/codec.js'
 import { boundBytesMax, ttlSecondsMax } from '../rawkv/limits.js'
 import { InvalidArgumentError, LimitExceededError } from './errors.js'
-import { familyOfRange } from './values/value-keys.js'
-import type { Plain } from './values/value-keys.js'
+import { familyOfRange, type Plain } from './values/value-keys.js'
 
 /** A key or a value. A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array
@@ -172,7 +171,8 @@ export function toWireRange(keyspace: number, range: KeyRangeInput): { start: Ui
   const family = familyOfRange(range)
   if (family === undefined) return bounds
   // The values of other keys have other codecs.
-  const [first, last] = [wireKey(keyspace, family.start), wireKey(keyspace, family.end)]
+  const first = wireKey(keyspace, family.start)
+  const last = wireKey(keyspace, family.end)
   const within = (key: Uint8Array): Uint8Array =>
     compareBytes(key, first) < 0 ? first.slice() : compareBytes(key, last) > 0 ? last.slice() : key
   return { start: within(bounds.start), end: within(bounds.end) }

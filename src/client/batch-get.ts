@@ -3,8 +3,7 @@ import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { engineKeyOf } from '../rawkv/codec.js'
 import { Batch, requestBytesMax, requestKeysMax } from './batch.js'
 import { outcomeError } from './raw-scan.js'
-import { withTimeLeft } from './routing/region-call.js'
-import type { CallSettings } from './routing/region-call.js'
+import { withTimeLeft, type CallSettings } from './routing/region-call.js'
 import type { Router } from './routing/router.js'
 
 type Values = (Uint8Array | undefined)[]

@@ -13,8 +13,7 @@ import {
   UndeterminedError,
 } from './errors.js'
 import { newProgress } from './progress.js'
-import { withTimeLeft } from './routing/region-call.js'
-import type { CallSettings, Outcome } from './routing/region-call.js'
+import { withTimeLeft, type CallSettings, type Outcome } from './routing/region-call.js'
 import type { Route } from './routing/route.js'
 import type { Router } from './routing/router.js'
 import { withBytes } from './flow/store-window.js'

@@ -7,15 +7,26 @@ import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { AbortWatch } from '../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../transport/api.js'
-import { checkOptions, toLabels, toReadFrom, toTimeoutMs } from './arguments.js'
-import type { ReadFrom, TxnKey, TxnKeyInput, KeyRangeInput } from './arguments.js'
+import {
+  checkOptions,
+  toLabels,
+  toReadFrom,
+  toTimeoutMs,
+  type ReadFrom,
+  type TxnKey,
+  type TxnKeyInput,
+  type KeyRangeInput,
+} from './arguments.js'
 import { inCaller } from './caller-stack.js'
-import { refuseInternalKeys, toDeleteRange } from './delete-bounds.js'
-import type { DeleteRangeInput } from './delete-bounds.js'
+import { refuseInternalKeys, toDeleteRange, type DeleteRangeInput } from './delete-bounds.js'
 import type { OpenTunnel } from './routing/detour.js'
-import { destroyCheckedRange, destroyKeys, destroyUnsafely } from './destroy-range.js'
-import type { Destroyer } from './destroy-range.js'
-import type { DestroyOptions } from './destroy-range.js'
+import {
+  destroyCheckedRange,
+  destroyKeys,
+  destroyUnsafely,
+  type Destroyer,
+  type DestroyOptions,
+} from './destroy-range.js'
 import { ClosedError, InvalidArgumentError } from './errors.js'
 import { Gate } from './routing/gate.js'
 import { Lifetime } from './routing/lifetime.js'
@@ -25,28 +36,21 @@ import { Election } from './lock/election.js'
 import type { Lock } from './lock/lock.js'
 import type { AcquireOptions, TryLockOptions } from './lock/locks.js'
 import { pdUntil } from './pd-until.js'
-import { RawClient } from './raw-client.js'
-import type { ReadOptions } from './raw-client.js'
-import { openRouter } from './routing/router.js'
-import type { Router } from './routing/router.js'
+import { RawClient, type ReadOptions } from './raw-client.js'
+import { openRouter, type Router } from './routing/router.js'
 import { limitArguments } from './surplus-arguments.js'
 import type { Tracing } from './tracing.js'
 import type { CommitTsOption, Committed } from './txn/get-options.js'
 import { LargeTransaction } from './txn/large-transaction.js'
 import type { TxnTicket, TxnTicketJson } from './txn/errors.js'
-import { Snapshot } from './txn/snapshot.js'
-import type { SnapshotOptions } from './txn/snapshot.js'
-import { Transaction } from './txn/transaction.js'
-import type { TxnOptions } from './txn/transaction.js'
+import { Snapshot, type SnapshotOptions } from './txn/snapshot.js'
+import { Transaction, type TxnOptions } from './txn/transaction.js'
 import type { ValueWatch, ValueWatchOptions, Watch, WatchOptions } from './txn/watch.js'
-import { TxnClient } from './txn-client.js'
-import type { AddOptions, BeginLargeOptions, TransactOptions, TxnFate } from './txn-client.js'
-import { checkIsolation } from './txn/txn-options.js'
-import type { Isolation } from './txn/txn-options.js'
+import { TxnClient, type AddOptions, type BeginLargeOptions, type TransactOptions, type TxnFate } from './txn-client.js'
+import { checkIsolation, type Isolation } from './txn/txn-options.js'
 import { checkV1Keyspace } from './v1-keyspace.js'
 import type { Erased, Plain, ValueKey } from './values/value-keys.js'
-import { optionNames, Warnings, writeOptionNames } from './warnings.js'
-import type { FieldsOf, WarningSink } from './warnings.js'
+import { optionNames, Warnings, writeOptionNames, type FieldsOf, type WarningSink } from './warnings.js'
 
 export interface ClientOptions {
   /** The keyspace to use. Keyspaces share a cluster, and their keys are separate. Default 0. */

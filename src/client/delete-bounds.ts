@@ -4,8 +4,7 @@
  */
 import { compareBytes, prefixEnd } from '../common/encoding/bytes.js'
 import { wirePrefixBytes } from '../rawkv/codec.js'
-import { checkBoolean, checkRangeShape, toWireRange } from './arguments.js'
-import type { Bytes, KeyRangeInput } from './arguments.js'
+import { checkBoolean, checkRangeShape, toWireRange, type Bytes, type KeyRangeInput } from './arguments.js'
 import { InvalidArgumentError } from './errors.js'
 import { lockKeys } from './fencing/records.js'
 import { familyOf, familyOfRange } from './values/value-keys.js'

@@ -3,15 +3,13 @@ import { compareBytes } from '../common/encoding/bytes.js'
 import { limits } from '../common/flow/limits.js'
 import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/keys/key-error.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
+import { type KeyRange, intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
 import { txnRanges } from '../common/keys/row-kinds.js'
 import { sealHoldMsMax, sealSilenceMsMax } from '../meta/files/range-seals.js'
 import type { PdClient } from '../pd/api.js'
 import { engineKeyOf, wirePrefixBytes } from '../rawkv/codec.js'
 import type { Requests } from '../wire/messages.js'
-import { checkOptions, toBytes, toWireRange } from './arguments.js'
-import type { KeyRangeInput } from './arguments.js'
+import { checkOptions, toBytes, toWireRange, type KeyRangeInput } from './arguments.js'
 import { checkEngineBounds } from './engine-bounds.js'
 import {
   ClosedError,
@@ -20,8 +18,8 @@ import {
   PartialWriteError,
   TimeoutError,
   UnsupportedError,
+  type KarstError,
 } from './errors.js'
-import type { KarstError } from './errors.js'
 import { outcomeError } from './raw-scan.js'
 import type { Router } from './routing/router.js'
 import type { Deadline } from './txn/calls.js'

@@ -1,6 +1,5 @@
 import type { Waterfall } from '../common/metrics/request-trace.js'
-import { noExtras } from '../wire/context.js'
-import type { RequestContext } from '../wire/context.js'
+import { noExtras, type RequestContext } from '../wire/context.js'
 import { InvalidArgumentError } from './errors.js'
 
 export interface ExplainOption {

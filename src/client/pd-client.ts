@@ -2,12 +2,18 @@ import { unreachable } from '../common/assert.js'
 import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { Env, Timer } from '../common/env.js'
 import type { DialRefusal, ServerError } from '../common/errors.js'
-import { composeTs } from '../common/ids.js'
-import type { RegionId, StoreId, Ts } from '../common/ids.js'
+import { composeTs, type RegionId, type StoreId, type Ts } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { backoffMs } from '../common/flow/backoffs.js'
-import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { KeyspaceChange, KeyspaceQuery, PdClient, PdPath, StoreIncarnation } from '../pd/api.js'
+import {
+  PdRefusedError,
+  PdUnavailableError,
+  type KeyspaceChange,
+  type KeyspaceQuery,
+  type PdClient,
+  type PdPath,
+  type StoreIncarnation,
+} from '../pd/api.js'
 import type {
   ClusterHealth,
   GcStatus,
@@ -28,8 +34,7 @@ import type {
 import type { Explanation, HotRegion, OperatorRecord, Rejection, SchedulingStatus } from '../wire/schedule-messages.js'
 import { InvalidArgumentError, oldServerError } from './errors.js'
 import { isOverload } from './flow/flight.js'
-import { PdLeader, searchMsMax } from './pd-leader.js'
-import type { PdLeaderOptions } from './pd-leader.js'
+import { PdLeader, searchMsMax, type PdLeaderOptions } from './pd-leader.js'
 import { PdWrites } from './pd-writes.js'
 import { nextSample } from './wall-time.js'
 import { RetryBudget } from './flow/retry-budget.js'

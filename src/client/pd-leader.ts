@@ -1,14 +1,18 @@
 import type { Env, LogFields, Timer } from '../common/env.js'
 import { RoundTrip } from '../common/cluster/round-trip.js'
-import { refusesCertificate } from '../common/errors.js'
-import type { DialRefusal } from '../common/errors.js'
-import { memberRefreshMs } from '../pd/api.js'
-import type { WallSample } from '../pd/api.js'
-import { anyMember, expecting, memberRef } from '../transport/api.js'
-import type { CallFailure, CallResult, NodeRef, RpcChannel } from '../transport/api.js'
+import { refusesCertificate, type DialRefusal } from '../common/errors.js'
+import { memberRefreshMs, type WallSample } from '../pd/api.js'
+import {
+  anyMember,
+  expecting,
+  memberRef,
+  type CallFailure,
+  type CallResult,
+  type NodeRef,
+  type RpcChannel,
+} from '../transport/api.js'
 import type { Member, Responses, RpcResult, StoreMeta } from '../wire/messages.js'
-import { Detour } from './routing/detour.js'
-import type { OpenTunnel } from './routing/detour.js'
+import { Detour, type OpenTunnel } from './routing/detour.js'
 
 export interface PdLeaderOptions {
   readonly env: Env

@@ -1,5 +1,4 @@
-import { PdUnavailableError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
+import { PdUnavailableError, type PdClient } from '../pd/api.js'
 
 /** The methods that send nothing and return no promise. */
 const localMethods: ReadonlySet<string | symbol> = new Set<keyof PdClient>(['close', 'obey'])

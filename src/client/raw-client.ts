@@ -13,27 +13,37 @@ import {
   toWireKey,
   toWireKeys,
   toWireRange,
+  type Bytes,
+  type KeyRangeInput,
+  type RawKey,
+  type RawKeyInput,
+  type UntypedKey,
 } from './arguments.js'
-import type { Bytes, KeyRangeInput, RawKey, RawKeyInput, UntypedKey } from './arguments.js'
 import { getBatch } from './batch-get.js'
 import { Batch } from './batch.js'
 import { inCaller, rejection, withCallerStack } from './caller-stack.js'
-import { toDeleteRange } from './delete-bounds.js'
-import type { DeleteRangeInput } from './delete-bounds.js'
+import { toDeleteRange, type DeleteRangeInput } from './delete-bounds.js'
 import { InvalidArgumentError, PartialWriteError, TimeoutError } from './errors.js'
-import { explaining, wantsExplanation } from './explain.js'
-import type { Explained, ExplainOption } from './explain.js'
+import { explaining, wantsExplanation, type Explained, type ExplainOption } from './explain.js'
 import { RawScan, outcomeError, ownValue, upper } from './raw-scan.js'
-import { withTimeLeft } from './routing/region-call.js'
-import type { Build, CallKind, CallSettings, Outcome } from './routing/region-call.js'
+import { withTimeLeft, type Build, type CallKind, type CallSettings, type Outcome } from './routing/region-call.js'
 import type { Router } from './routing/router.js'
 import { hasSurplus, limitArguments } from './surplus-arguments.js'
 import { withBytes } from './flow/store-window.js'
 import { batchDecoderOf, decodeField, decoderOf, encodesAs, encodeValue, noValue } from './typed/typed-values.js'
-import { familyOf, familyOfRange } from './values/value-keys.js'
-import type { Erased, Input, Plain, SomeTyped, ValueKey, ValueRange, ValueRow, ValuesOf } from './values/value-keys.js'
-import { optionNames, Warnings, writeOptionNames } from './warnings.js'
-import type { FieldsOf, OptionNames } from './warnings.js'
+import {
+  familyOf,
+  familyOfRange,
+  type Erased,
+  type Input,
+  type Plain,
+  type SomeTyped,
+  type ValueKey,
+  type ValueRange,
+  type ValueRow,
+  type ValuesOf,
+} from './values/value-keys.js'
+import { optionNames, Warnings, writeOptionNames, type FieldsOf, type OptionNames } from './warnings.js'
 
 export interface ReadOptions {
   /** The time limit for the whole operation, including region lookups and retries. Default: the client's timeout. */
@@ -199,7 +209,8 @@ export class RawClient {
   async #putValue(key: RawKeyInput, value: unknown, options: PutOptions | undefined): Promise<unknown> {
     this.#warnings.checkOptions(names.put, options)
     checkOptions(options)
-    const [ownKey, ownOptions] = [toBytes(key, 'a key'), { ...options }]
+    const ownKey = toBytes(key, 'a key')
+    const ownOptions = { ...options }
     const { bytes, checking } = encodeValue(key, value)!
     if (checking !== undefined) await checking
     return await this.#put(ownKey, bytes, ownOptions)
@@ -448,7 +459,10 @@ export class RawClient {
   async #swapValue(key: RawKeyInput, expected: unknown, value: unknown, options?: CasOptions): Promise<Swap<unknown>> {
     const { timeoutMs } = this.#settings('write', options)
     const deadlineMs = this.#router.nowMs + timeoutMs
-    const [family, decode, ownKey, own] = [familyOf(key)!, decoderOf(key)!, toBytes(key, 'a key'), { ...options }]
+    const family = familyOf(key)!
+    const decode = decoderOf(key)!
+    const ownKey = toBytes(key, 'a key')
+    const own = { ...options }
     const wanted = expected === undefined ? undefined : toBytes(family.encode(ownKey, expected), 'an encoded value')
     const after = encodeValue(key, value)
     if (after?.checking !== undefined) await after.checking

@@ -2,39 +2,40 @@ import { ByteSlab } from '../common/encoding/byte-slab.js'
 import type { Env } from '../common/env.js'
 import { ts as toTs } from '../common/ids.js'
 import { tsMax } from '../common/keys/ts-codec.js'
-import { checkOptions, toReadFrom, toTimeoutMs } from './arguments.js'
-import type { TxnKeyInput } from './arguments.js'
+import { checkOptions, toReadFrom, toTimeoutMs, type TxnKeyInput } from './arguments.js'
 import { withCallerStack } from './caller-stack.js'
 import { InvalidArgumentError, TooOldError, UndeterminedError } from './errors.js'
 import { withFences } from './fencing/fence.js'
 import { Locks } from './lock/locks.js'
 import type { ReadOptions } from './raw-client.js'
-import { traceBegin, tracePromise } from './tracing.js'
-import type { TransactionMessage } from './tracing.js'
+import { traceBegin, tracePromise, type TransactionMessage } from './tracing.js'
 import { familyOf } from './values/value-keys.js'
 import { optionNames } from './warnings.js'
 import { Background } from './txn/background.js'
-import { TxnCalls } from './txn/calls.js'
-import type { TxnParts } from './txn/calls.js'
+import { TxnCalls, type TxnParts } from './txn/calls.js'
 import { mayHaveLostRecord } from './txn/commit-records.js'
-import { toTicket, userKey } from './txn/errors.js'
-import type { TxnTicket, TxnTicketJson } from './txn/errors.js'
+import { toTicket, userKey, type TxnTicket, type TxnTicketJson } from './txn/errors.js'
 import { wantsCommitTs } from './txn/get-options.js'
 import { Keeper } from './txn/keeper.js'
 import { toTxnKey } from './txn/keys.js'
-import { flushBytesMax, LargeTransaction } from './txn/large-transaction.js'
-import type { LargeTxnOptions } from './txn/large-transaction.js'
+import { flushBytesMax, LargeTransaction, type LargeTxnOptions } from './txn/large-transaction.js'
 import { LockResolver } from './txn/lock-resolver.js'
-import { deadlineOf, Snapshot } from './txn/snapshot.js'
-import type { SnapshotOptions, TxnContext } from './txn/snapshot.js'
+import { deadlineOf, Snapshot, type SnapshotOptions, type TxnContext } from './txn/snapshot.js'
 import { StaleTime } from './txn/stale-time.js'
 import { transact } from './txn/transact.js'
-import { Transaction } from './txn/transaction.js'
-import type { TxnServices } from './txn/transaction.js'
-import { checkIsolation, checkLifetime, notSerializable, toTxnOptions, txnNames } from './txn/txn-options.js'
-import type { AddOptions, Isolation, TransactOptions, TxnOptions } from './txn/txn-options.js'
-import { Watch, WatchFeeds, watchFields } from './txn/watch.js'
-import type { WatchOptions } from './txn/watch.js'
+import { Transaction, type TxnServices } from './txn/transaction.js'
+import {
+  checkIsolation,
+  checkLifetime,
+  notSerializable,
+  toTxnOptions,
+  txnNames,
+  type AddOptions,
+  type Isolation,
+  type TransactOptions,
+  type TxnOptions,
+} from './txn/txn-options.js'
+import { Watch, WatchFeeds, watchFields, type WatchOptions } from './txn/watch.js'
 
 export type { AddOptions, TransactOptions } from './txn/txn-options.js'
 
@@ -77,7 +78,8 @@ export class TxnClient {
     const calls = new TxnCalls(parts)
     const background = new Background()
     this.#env = parts.env
-    const [resolver, keeper] = [new LockResolver(calls, background), new Keeper(calls)]
+    const resolver = new LockResolver(calls, background)
+    const keeper = new Keeper(calls)
     this.#services = {
       ...defaults,
       calls,

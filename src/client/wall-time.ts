@@ -1,6 +1,5 @@
 /** Translates timestamps into the time of day. PD sends that of the cluster's wall clocks with each batch of timestamps. */
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { physicalOf, type Ts } from '../common/ids.js'
 import type { WallSample } from '../pd/api.js'
 
 /** A new leader of PD needs some seconds to hear from the stores. The last time from PD is extrapolated for at most this long. */

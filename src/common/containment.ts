@@ -1,7 +1,6 @@
 import type { Env } from './env.js'
 import type { ServerError } from './errors.js'
-import { err } from './result.js'
-import type { Result } from './result.js'
+import { err, type Result } from './result.js'
 
 /** Logs an exception that request code threw. @returns the reason to give the client */
 export function reportException(env: Pick<Env, 'log'>, thrown: unknown): string {

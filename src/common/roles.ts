@@ -2,8 +2,7 @@
  * The roles of certificates under TLS. The role that each request needs is a column of its table: wire/requests.ts, gateway/methods.ts or
  * http/route-table.ts.
  */
-import { withoutGrants } from './tenant.js'
-import type { Tenant, TenantOf } from './tenant.js'
+import { withoutGrants, type Tenant, type TenantOf } from './tenant.js'
 
 /** The roles in ascending order: each includes the ones before it. */
 export const roles = ['read-only', 'read-write', 'admin'] as const

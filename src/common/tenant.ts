@@ -5,8 +5,7 @@
 import { compareBytes, emptyBytes } from './encoding/bytes.js'
 import { encodeBytes } from './encoding/memcomparable.js'
 import { prefixEnd } from './keys/key-codec.js'
-import type { KeyRange } from './keys/key-range.js'
-import { isBeforeEnd } from './keys/key-range.js'
+import { type KeyRange, isBeforeEnd } from './keys/key-range.js'
 
 export type GrantAccess = 'read-only' | 'read-write'
 

@@ -1,6 +1,5 @@
 /** A store's `cdc.*` settings, which configure its stream of committed changes. */
-import { defaultStreamSettings as initial } from '../txn/stream/api.js'
-import type { StreamSettings } from '../txn/stream/api.js'
+import { defaultStreamSettings as initial, type StreamSettings } from '../txn/stream/api.js'
 import { sizes } from './common-fields.js'
 import type { Field } from './fields.js'
 import type { ConfigValues } from './load.js'

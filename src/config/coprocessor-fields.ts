@@ -1,6 +1,9 @@
 /** A store's `coprocessor.*` settings for push-down requests. */
-import { defaultCoprocessorSettings as initial, planBytesDefault } from '../coprocessor/api.js'
-import type { CoprocessorSettings } from '../coprocessor/api.js'
+import {
+  defaultCoprocessorSettings as initial,
+  planBytesDefault,
+  type CoprocessorSettings,
+} from '../coprocessor/api.js'
 import { sizes } from './common-fields.js'
 import type { Field } from './fields.js'
 import type { ConfigValues } from './load.js'

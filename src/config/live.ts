@@ -1,8 +1,7 @@
 import type { LogOptions } from '../runtime/process/logging.js'
 import type { Value } from './fields.js'
 import type { ConfigValues } from './load.js'
-import { mustFit, OnlineSettings, parseChanges } from './online.js'
-import type { OnlineFile } from './online.js'
+import { mustFit, OnlineSettings, parseChanges, type OnlineFile } from './online.js'
 import { describeChanges } from './setting-changes.js'
 
 /** The result of reading the file and the flags again, by key. */
@@ -103,7 +102,8 @@ export class LiveConfig {
    */
   async reload(take = this.onLogChange): Promise<ConfigChanges> {
     const wanted = await this.#read()
-    const [before, base] = [this.#values, this.#base.turnedInto(wanted)]
+    const before = this.#values
+    const base = this.#base.turnedInto(wanted)
     const online = this.#online.stillValidOver(base)
     mustFit(base.withAll(online.values))
     this.#adopt(base, online, {}, take)
@@ -140,7 +140,8 @@ export class LiveConfig {
 const tikvLogMib = 300
 
 function rotationOf(values: ConfigValues): Pick<LogOptions, 'rotation'> {
-  const [daysMax, copiesMax] = [values.number('log.file.max-days'), values.number('log.file.max-backups')]
+  const daysMax = values.number('log.file.max-days')
+  const copiesMax = values.number('log.file.max-backups')
   // A file from TiKV that limits only the copies relies on TiKV's default size.
   const isImplied = daysMax + copiesMax > 0 && !values.isGiven('log.file.max-size')
   const rotation = {

@@ -1,6 +1,5 @@
 import { StartupError } from '../runtime/process/startup-error.js'
-import { ConfigReader } from './config-reader.js'
-import type { ConfigMistake, Given, Machine } from './config-reader.js'
+import { ConfigReader, type ConfigMistake, type Given, type Machine } from './config-reader.js'
 import type { Field, Schema, Value } from './fields.js'
 import type { TomlFile } from './toml.js'
 import { formatBytes, formatDuration } from './units.js'

@@ -3,10 +3,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { invalid } from '../common/http/api-error.js'
 import { isObject } from '../common/encoding/json.js'
 import { ConfigReader } from './config-reader.js'
-import { isOnline } from './fields.js'
-import type { Schema, Value } from './fields.js'
-import type { ConfigValues } from './load.js'
-import { written } from './load.js'
+import { isOnline, type Schema, type Value } from './fields.js'
+import { type ConfigValues, written } from './load.js'
 import { migrateOnlineSettings } from './migrations/online-settings.js'
 import type { OnlineEntries } from './online-entries.js'
 import { isListed, unusedKeys } from './upstream.js'
@@ -33,7 +31,9 @@ const flatten = (table: Readonly<Record<string, unknown>>, prefix = ''): (readon
 
 /** @param ownsLog  the node can change its logger @throws ApiError that lists every mistake */
 export function parseChanges(changes: Readonly<Record<string, unknown>>, schema: Schema, ownsLog: boolean): Changes {
-  const [reader, entries, mistakes] = [new ConfigReader(schema), flatten(changes), [] as string[]]
+  const reader = new ConfigReader(schema)
+  const entries = flatten(changes)
+  const mistakes = [] as string[]
   if (entries.length > changesMax)
     throw invalid(`the request has ${entries.length} keys, and the limit is ${changesMax}`)
   const parsed: Record<string, Value | null> = {}

@@ -1,7 +1,6 @@
 /** The configuration keys of `karst pd`, and the rules between them. */
 import { join } from 'node:path'
-import { defaultPdConfig, parseInitialCluster } from '../pd/config.js'
-import type { PdConfig, PdMember } from '../pd/config.js'
+import { defaultPdConfig, parseInitialCluster, type PdConfig, type PdMember } from '../pd/config.js'
 import { confirmByChoices } from '../pd/core/leader-proof.js'
 import { saveIntervalMsMax } from '../pd/core/tso.js'
 import type { ListenerLimits } from '../transport/incoming/admission.js'
@@ -13,8 +12,7 @@ import { budgetSettings, connectionFields, connectionSettings } from './connecti
 import type { Field, Rule, Schema, Values } from './fields.js'
 import type { ConfigValues } from './load.js'
 import { pdUpstream } from './pd-upstream.js'
-import { encryptionRules, encryptionSettings } from './encryption-fields.js'
-import type { EncryptionSettings } from './encryption-fields.js'
+import { encryptionRules, encryptionSettings, type EncryptionSettings } from './encryption-fields.js'
 import { tlsRules } from './security-fields.js'
 import { scheduleFields, scheduleSettings } from './schedule-schema.js'
 
@@ -339,7 +337,8 @@ const rules: readonly Rule[] = [
   {
     keys: ['advertise-peer-urls', 'initial-cluster', 'name'],
     check: values => {
-      const [members, advertised] = [initialMembers(values), values.list('advertise-peer-urls')]
+      const members = initialMembers(values)
+      const advertised = values.list('advertise-peer-urls')
       const listed = members.find(member => member.name === values.text('name'))?.peerUrls.map(withoutScheme)
       const other =
         members.length > 1 ? advertised.find(url => listed?.includes(withoutScheme(url)) === false) : undefined
@@ -416,7 +415,8 @@ const rules: readonly Rule[] = [
   {
     keys: ['replication.isolation-level', 'replication.location-labels'],
     check: values => {
-      const [level, labels] = [values.text('replication.isolation-level'), values.list('replication.location-labels')]
+      const level = values.text('replication.isolation-level')
+      const labels = values.list('replication.location-labels')
       return level === '' || labels.includes(level)
         ? undefined
         : `replication.isolation-level must be one of location-labels (${labels.join(', ')}), or empty`

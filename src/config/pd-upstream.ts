@@ -7,8 +7,11 @@ import {
   redactionTranslation,
   unless,
   zeroMeans,
+  type FixedSetting,
+  type Safeguard,
+  type Translation,
+  type Upstream,
 } from './upstream.js'
-import type { FixedSetting, Safeguard, Translation, Upstream } from './upstream.js'
 
 /** The key's upper bound in MiB. A bare number above this can only mean bytes. */
 const mergeMibMax = 65_536

@@ -16,7 +16,8 @@ type SplitConfig = Pick<
 
 function splitConfig(values: ConfigValues): SplitConfig {
   const coprocessor = (name: string): number => values.number(`coprocessor.region-${name}`)
-  const [regionSplitBytes, regionSplitKeys] = [coprocessor('split-size'), coprocessor('split-keys')]
+  const regionSplitBytes = coprocessor('split-size')
+  const regionSplitKeys = coprocessor('split-keys')
   return {
     regionSplitBytes,
     regionMaxBytes: coprocessor('max-size') || 1.5 * regionSplitBytes,
@@ -31,7 +32,8 @@ function splitConfig(values: ConfigValues): SplitConfig {
 /** The log counts towards `raftstore.capacity`. So the default takes at most a sixteenth of that, but shrinks to no less than a quarter. */
 function logBytesLimit(values: ConfigValues): number {
   const key = 'raftstore.raft-log-gc-size-limit'
-  const [limit, capacity] = [values.number(key), values.number('raftstore.capacity')]
+  const limit = values.number(key)
+  const capacity = values.number('raftstore.capacity')
   if (values.isGiven(key) || capacity === 0) return limit
   return Math.floor(Math.min(limit, Math.max(limit / 4, capacity / 16)))
 }
@@ -40,7 +42,8 @@ const purgeKey = 'raft-engine.purge-threshold'
 
 /** A size limit that the operator has set binds kept entries too, unless they have a limit of their own. */
 function keptLogBytesMax(values: ConfigValues): number {
-  const [own, general] = [purgeKey, 'raftstore.raft-log-gc-size-limit']
+  const own = purgeKey
+  const general = 'raftstore.raft-log-gc-size-limit'
   return values.number(values.stated(own) === null && values.stated(general) !== null ? general : own)
 }
 

@@ -1,5 +1,4 @@
-import { defaultScheduleConfig as initial, storeLimitMax } from '../pd/core/schedule/config.js'
-import type { ScheduleConfig } from '../pd/core/schedule/config.js'
+import { defaultScheduleConfig as initial, storeLimitMax, type ScheduleConfig } from '../pd/core/schedule/config.js'
 import type { Field } from './fields.js'
 import type { ConfigValues } from './load.js'
 

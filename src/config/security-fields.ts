@@ -1,8 +1,6 @@
-import { roles } from '../common/roles.js'
-import type { Role } from '../common/roles.js'
+import { roles, type Role } from '../common/roles.js'
 import { StartupError } from '../runtime/process/startup-error.js'
-import { hostsOf } from './advertised-addresses.js'
-import type { NodeHosts } from './advertised-addresses.js'
+import { hostsOf, type NodeHosts } from './advertised-addresses.js'
 import type { Field, Rule, Values } from './fields.js'
 import type { ConfigValues } from './load.js'
 

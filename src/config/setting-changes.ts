@@ -10,9 +10,11 @@ export const describeChange = ({ key, kind }: Pick<Field, 'key' | 'kind'>, from:
 
 /** Describes each setting that differs. */
 export function describeChanges(before: ConfigValues, after: ConfigValues): string[] {
-  const [old, current] = [before.all(), after.all()]
+  const old = before.all()
+  const current = after.all()
   return after.schema.fields.flatMap(({ key, kind }) => {
-    const [from, to] = [JSON.stringify(old[key]), JSON.stringify(current[key])]
+    const from = JSON.stringify(old[key])
+    const to = JSON.stringify(current[key])
     return from === to ? [] : describeChange({ key, kind }, from, to)
   })
 }

@@ -1,7 +1,17 @@
 /** How a store reads TiKV's configuration file and flags. */
 import { unusedTikvKeys } from './tikv-key-names.js'
-import { kmsCredentials, logAliases, logTranslations, redactionTranslation, unless, zeroMeans } from './upstream.js'
-import type { FixedSetting, Safeguard, Translation, Upstream } from './upstream.js'
+import {
+  kmsCredentials,
+  logAliases,
+  logTranslations,
+  redactionTranslation,
+  unless,
+  zeroMeans,
+  type FixedSetting,
+  type Safeguard,
+  type Translation,
+  type Upstream,
+} from './upstream.js'
 
 const oneFolder: FixedSetting = {
   accepted: [''],

@@ -1,7 +1,5 @@
-import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
-import type { AST } from 'toml-eslint-parser'
-import { pastedTextHint, readLines, TextFileError } from '../runtime/files/text-file.js'
-import type { TextLine } from '../runtime/files/text-file.js'
+import { getStaticTOMLValue, parseTOML, type AST } from 'toml-eslint-parser'
+import { pastedTextHint, readLines, TextFileError, type TextLine } from '../runtime/files/text-file.js'
 
 export interface Place {
   readonly line: number

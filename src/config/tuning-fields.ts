@@ -124,7 +124,8 @@ export const memoryLimitRule: Rule = {
   keys: [memoryLimitKey, cacheKey],
   isForNewData: true,
   check: values => {
-    const [limitBytes, cacheBytes] = [values.number(memoryLimitKey), values.number(cacheKey)]
+    const limitBytes = values.number(memoryLimitKey)
+    const cacheBytes = values.number(cacheKey)
     const limit = `${memoryLimitKey} (${formatBytes(limitBytes)})`
     if (limitBytes === 0) return undefined
     if (limitBytes < limitBytesMin) return `${limit} must be 0, or at least ${formatBytes(limitBytesMin)}`

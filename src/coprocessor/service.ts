@@ -3,27 +3,28 @@ import { emptyBytes, hashBytes, utf8 } from '../common/encoding/bytes.js'
 import { failed, reportException } from '../common/containment.js'
 import { notStarted } from '../wire/context.js'
 import type { Env, Timer } from '../common/env.js'
-import { StorageError } from '../common/errors.js'
-import type { ServerError } from '../common/errors.js'
+import { StorageError, type ServerError } from '../common/errors.js'
 import type { Claim } from '../common/flow/claim.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { ReadAt } from '../mvcc/read.js'
 import type { Pin, RegionView } from '../store/api.js'
 import type { RangeReads } from '../txn/api.js'
-import { rangesMax } from './api.js'
-import type { Coprocessor, CoprocessorRequest, CoprocessorResult, CoprocessorSettings } from './api.js'
+import {
+  rangesMax,
+  type Coprocessor,
+  type CoprocessorRequest,
+  type CoprocessorResult,
+  type CoprocessorSettings,
+} from './api.js'
 import { CoprocessorMetrics } from './metrics.js'
 import type { TaskData, TaskSpec } from './pool/messages.js'
-import { WorkerPool } from './pool/worker-pool.js'
-import type { PoolOutcome } from './pool/worker-pool.js'
+import { WorkerPool, type PoolOutcome } from './pool/worker-pool.js'
 import { knobValues } from '../common/knobs.js'
 import { ColumnCache } from './scan/column-cache.js'
-import { scanKnobs } from './scan/scan-knobs.js'
-import type { ScanLimits } from './scan/scan-knobs.js'
+import { scanKnobs, type ScanLimits } from './scan/scan-knobs.js'
 import { areInRegion, normalizeRanges, packRanges } from './scan/ranges.js'
-import { givenPage, readPage } from './scan/row-pages.js'
-import type { PageRequest, RowPage } from './scan/row-pages.js'
+import { givenPage, readPage, type PageRequest, type RowPage } from './scan/row-pages.js'
 
 export interface CoprocessorOptions {
   readonly env: Env

@@ -34,7 +34,8 @@ function totals(sample: Sample | undefined, isWanted: (kind: string) => boolean)
 
 /** @param before  undefined means since the node started */
 export function outcomesSince(now: Sample, before: Sample | undefined, isWanted: (kind: string) => boolean): Outcomes {
-  const [last, first] = [totals(now, isWanted), totals(before, isWanted)]
+  const last = totals(now, isWanted)
+  const first = totals(before, isWanted)
   const all = bucketsSince(last.all, first.all)
   const failedCount = Math.min(sum(all), countSince(last.failedCount, first.failedCount))
   const okCount = sum(all) - failedCount

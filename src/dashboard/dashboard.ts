@@ -8,8 +8,7 @@ import { nodeViewOf } from './node-view.js'
 import { overviewOf } from './overview.js'
 import { Readings } from './readings.js'
 import { locate } from './region-view.js'
-import { Survey } from './survey.js'
-import type { DashboardPort } from './survey.js'
+import { Survey, type DashboardPort } from './survey.js'
 import { explanationOf, heatMapOf, periodOf, regionMapOf } from './views.js'
 
 /** The overview's cost grows with the number of stores, so its refresh interval does too. */

@@ -81,7 +81,8 @@ function tableText(key: Uint8Array, spell: Spell): string | undefined {
   if (key.length < 9 || key[0] !== 0x74 || key[1] !== 0x80) return undefined
   const numberAt = (at: number): bigint => new DataView(key.buffer, key.byteOffset).getBigUint64(at) - 2n ** 63n
   const from = (at: number): string => (at < key.length ? ` ${spell(key.subarray(at))}` : '')
-  const [table, marker] = [`table ${numberAt(1)}`, String.fromCharCode(...key.subarray(9, 11))]
+  const table = `table ${numberAt(1)}`
+  const marker = String.fromCharCode(...key.subarray(9, 11))
   // A boundary just after a row ends in a zero byte. A clustered key with one integer column is as long, but starts with a type flag.
   const isIntHandle = key.length === 19 || (key.length === 20 && key[19] === 0 && key[11]! > 9)
   if (marker === '_r') return `${table} row${isIntHandle ? ` ${numberAt(11)}${from(19)}` : from(11)}`

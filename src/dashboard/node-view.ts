@@ -4,8 +4,7 @@ import { parameter } from '../common/http/input.js'
 import { storeId } from '../common/ids.js'
 import type { Leadership } from '../pd/leadership.js'
 import { attemptOf, expecting, storeRef } from '../transport/api.js'
-import { coprocessorRates, outcomesSince, perSecond, quantile } from './activity.js'
-import type { Sample } from './activity.js'
+import { coprocessorRates, outcomesSince, perSecond, quantile, type Sample } from './activity.js'
 import type { Disk, NodeStats, NodeView } from './api.js'
 import { rounded } from './format.js'
 import { responseMsMax, rowsMax, slowRows, slowWithinMs } from './store-probe.js'
@@ -74,10 +73,8 @@ function statsOf(now: Sample, earlier: Sample, disk: Disk | null): NodeStats {
   const ms = now.uptimeMs - (before?.uptimeMs ?? 0)
   const { process, coprocessor } = now
   const requests = now.requests.map(({ kind }) => {
-    const [recent, ever] = [
-      outcomesSince(now, before, one => one === kind),
-      outcomesSince(now, undefined, one => one === kind),
-    ]
+    const recent = outcomesSince(now, before, one => one === kind)
+    const ever = outcomesSince(now, undefined, one => one === kind)
     return {
       kind,
       ok: rounded(perSecond(recent.okCount, ms)),

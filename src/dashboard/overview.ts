@@ -33,7 +33,8 @@ export function overviewOf(port: DashboardPort, survey: Survey): Omit<Overview, 
   const scheduling = schedulingStatus(leadership)
   const statuses = new Map(scheduling.stores.map(status => [status.storeId, status]))
   const { events } = port.events(leadership, { ...allEvents, kind: 'store-' })
-  const [restarts, crashes] = [countsByStore(events, 'store-restarted'), countsByStore(events, 'store-crashed')]
+  const restarts = countsByStore(events, 'store-restarted')
+  const crashes = countsByStore(events, 'store-crashed')
   const stores = health.stores.map(one => ({
     ...storeRow(port, survey, one, statuses.get(one.storeId)!),
     restarts: restarts.get(one.storeId) ?? 0,

@@ -1,6 +1,5 @@
 import { minutesKeptMs } from '../pd/core/heat/heat-history.js'
-import { seriesNames } from './api.js'
-import type { Reading, Series, SeriesName } from './api.js'
+import { seriesNames, type Reading, type Series, type SeriesName } from './api.js'
 
 /** One hour of readings at the refresh rate of an open page. They take less than 1 MiB. */
 const readingsMax = 2_400

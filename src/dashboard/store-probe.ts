@@ -1,19 +1,22 @@
 import type { Clock } from '../common/env.js'
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { physicalOf, type Ts } from '../common/ids.js'
 import { afterKey } from '../common/keys/key-range.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import type { Result } from '../common/result.js'
 import type { Leadership } from '../pd/leadership.js'
-import { ownTimestamp } from '../pd/member-node.js'
-import type { MemberNode } from '../pd/member-node.js'
-import { attemptOf, expecting, storeRef } from '../transport/api.js'
-import type { RpcChannel } from '../transport/api.js'
+import { ownTimestamp, type MemberNode } from '../pd/member-node.js'
+import { attemptOf, expecting, storeRef, type RpcChannel } from '../transport/api.js'
 import type { Requests, Responses, RpcName, StoreMeta } from '../wire/messages.js'
 import type { StoreVitals } from '../wire/latency-messages.js'
 import { requestRows } from '../wire/requests.js'
-import { coprocessorRates, outcomesSince, perSecond } from './activity.js'
-import type { CoprocessorRates, Outcomes, Sample } from './activity.js'
+import {
+  coprocessorRates,
+  outcomesSince,
+  perSecond,
+  type CoprocessorRates,
+  type Outcomes,
+  type Sample,
+} from './activity.js'
 import type { LockWaitRow, SlowRow, StoreRow, TxnAge } from './api.js'
 import { rounded } from './format.js'
 import { keyLabel } from './key-label.js'
@@ -85,7 +88,8 @@ export class StoreProbe {
   /** @returns what the store has served since its last response, or undefined if that is unknown */
   async pollLatencies(): Promise<Pair<Outcomes> | undefined> {
     const sample = await this.#call('StoreVitals', { slowMax: rowsMax, slowWithinMs })
-    const [last, atMs] = [this.#last, this.#clock.monotonicMs()]
+    const last = this.#last
+    const atMs = this.#clock.monotonicMs()
     this.feeds = sample?.feeds
     this.rates = undefined
     this.#process = sample && last && { use: processUse(sample, last.sample), sinceMs: last.atMs }
@@ -135,7 +139,8 @@ export class StoreProbe {
   }
 
   async #fetchHolder(leadership: Leadership, key: Uint8Array, now: Result<Ts, unknown>): Promise<TxnAge | null> {
-    const [start, end] = [encodeBytes(key), encodeBytes(afterKey(key))]
+    const start = encodeBytes(key)
+    const end = encodeBytes(afterKey(key))
     const region = leadership.tree.byKey(start)
     if (region === undefined || !now.ok || this.#channel === undefined) return null
     const maxTs = now.value

@@ -5,15 +5,12 @@ import { zoneNameOf } from '../meta/nodes.js'
 import type { Leadership } from '../pd/leadership.js'
 import type { MemberNode } from '../pd/member-node.js'
 import type { EventList, EventQuery } from '../wire/event-messages.js'
-import { quantile, sum } from './activity.js'
-import type { MemberSample } from './activity.js'
+import { quantile, sum, type MemberSample } from './activity.js'
 import type { LockWaitRow, MemberRow, Overview } from './api.js'
 import { rounded } from './format.js'
 import type { Readings } from './readings.js'
-import { StoreProbe } from './store-probe.js'
-import type { Rates, StoreChannel } from './store-probe.js'
-import { ZoneTraffic } from './zone-traffic.js'
-import type { ZonedStore } from './zone-traffic.js'
+import { StoreProbe, type Rates, type StoreChannel } from './store-probe.js'
+import { ZoneTraffic, type ZonedStore } from './zone-traffic.js'
 
 /** What the dashboard needs from a PD member. */
 export interface DashboardPort {

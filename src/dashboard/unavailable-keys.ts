@@ -1,6 +1,5 @@
 /** Describes the keys that cannot be served: their ranges, and the keyspaces and TiDB tables in them. */
-import { keyspaceRanges } from '../meta/keyspaces.js'
-import type { Keyspace } from '../meta/keyspaces.js'
+import { keyspaceRanges, type Keyspace } from '../meta/keyspaces.js'
 import { keyText } from '../pd/core/key-text.js'
 import type { KeyLabel, KeyOwner, Unavailable } from './api.js'
 import type { Span, Spans } from './availability.js'
@@ -35,7 +34,8 @@ function boundsOf(keyspace: Keyspace): readonly Bounds[] {
 }
 
 function firstOverlapping(spans: readonly Span[], { start, end }: Bounds): Span | undefined {
-  let [low, high] = [0, spans.length]
+  let low = 0
+  let high = spans.length
   while (low < high) {
     const middle = (low + high) >> 1
     if (spans[middle]!.end <= start) low = middle + 1
@@ -71,7 +71,8 @@ function tableOf({ space, text }: KeyLabel, isEnd = false): bigint | undefined {
 }
 
 function tablesText(start: KeyLabel, end: KeyLabel): string | undefined {
-  const [first, last] = [tableOf(start), tableOf(end, true)]
+  const first = tableOf(start)
+  const last = tableOf(end, true)
   if (first === undefined) return last === undefined ? undefined : `${end.space} tables up to ${last}`
   if (last === undefined || end.space !== start.space) return `${start.space} tables from ${first}`
   return first === last ? `${start.space} table ${first}` : `${start.space} tables ${first} to ${last}`

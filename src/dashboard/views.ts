@@ -1,8 +1,7 @@
 /** The responses that depend on a query. Each throws ApiError. */
 import { apiErrorOf, invalid, notFound } from '../common/http/api-error.js'
 import { parameter } from '../common/http/input.js'
-import { regionId } from '../common/ids.js'
-import type { StoreId } from '../common/ids.js'
+import { regionId, type StoreId } from '../common/ids.js'
 import { measures } from '../common/cluster/traffic.js'
 import { floorTo, minutesKeptMs, stepMs, stepsKeptMs } from '../pd/core/heat/heat-history.js'
 import { heatMatrix } from '../pd/core/heat/heat-matrix.js'
@@ -29,7 +28,8 @@ export function periodOf(query: URLSearchParams, latestMs: number): { readonly f
 /** `start` and `end` are engine keys in hex. */
 function keysOf(query: URLSearchParams): { readonly start: string; readonly end: string } {
   const key = (name: string): string => keyText(parameter(query, name).or('').hex())
-  const [start, end] = [key('start'), key('end') || afterAllKeys]
+  const start = key('start')
+  const end = key('end') || afterAllKeys
   if (start >= end) throw invalid('start must be below end; an empty end means unbounded')
   return { start, end }
 }
@@ -78,10 +78,8 @@ export function explanationOf(
   silent: ReadonlySet<StoreId>,
   query: URLSearchParams,
 ): Promise<Explained> {
-  const [subject, name] = [
-    parameter(query, 'subject').choice(['region', 'store', 'scheduler']),
-    query.get('name') ?? '',
-  ]
+  const subject = parameter(query, 'subject').choice(['region', 'store', 'scheduler'])
+  const name = query.get('name') ?? ''
   return new Promise((resolve, reject) => {
     leadership.inSlices(explain(leadership, subject, name, undefined, silent), found => {
       if (!found.ok)

@@ -75,7 +75,8 @@ function reportOf(
   last: Report | undefined,
   zones: ReadonlyMap<StoreId, string>,
 ): Report {
-  const [rates, rttsMs] = [new Map<string, Rates>(), new Map<string, number>()]
+  const rates = new Map<string, Rates>()
+  const rttsMs = new Map<string, number>()
   const earlier = new Map(last?.links.map(link => [link.storeId, link]))
   const seconds = (reportedAtMs - (last?.atMs ?? NaN)) / 1_000
   let isComparable = seconds > 0

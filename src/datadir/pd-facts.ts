@@ -5,8 +5,7 @@
 import { ByteReader, ByteWriter } from '../common/encoding/byte-codec.js'
 import { equalBytes } from '../common/encoding/bytes.js'
 import { regionId } from '../common/ids.js'
-import { LogStateKind } from '../engine/api.js'
-import type { RaftLog } from '../engine/api.js'
+import { LogStateKind, type RaftLog } from '../engine/api.js'
 import { boundsOfGaps, gapsOfBounds } from '../meta/tso-gaps.js'
 import type { Responses } from '../wire/messages.js'
 

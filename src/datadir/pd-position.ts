@@ -1,7 +1,6 @@
 import { ByteReader, ByteWriter } from '../common/encoding/byte-codec.js'
 import { regionId } from '../common/ids.js'
-import { LogStateKind } from '../engine/api.js'
-import type { RaftLog } from '../engine/api.js'
+import { LogStateKind, type RaftLog } from '../engine/api.js'
 import type { PdPosition } from '../wire/messages.js'
 
 const storeRecord = regionId(0)

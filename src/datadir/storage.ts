@@ -7,8 +7,7 @@ import type { Engine, RaftLog } from '../engine/api.js'
 import type { EngineCaches } from '../engine/engine-knobs.js'
 import { MemEngine } from '../engine/mem-engine.js'
 import { MemRaftLog } from '../engine/mem-raft-log.js'
-import { baseLevelBytesFor, nextBaseLevelBytes } from '../engine/table-layout.js'
-import type { LastLevelCompression } from '../engine/table-layout.js'
+import { baseLevelBytesFor, nextBaseLevelBytes, type LastLevelCompression } from '../engine/table-layout.js'
 import { versionRules } from '../mvcc/gc.js'
 import type { Checksum } from '../store/api.js'
 import type { EncryptionSettings } from '../config/encryption-fields.js'
@@ -17,15 +16,12 @@ import type { NodeEncryption } from '../security/encryption/node-encryption.js'
 import { backgroundJobsFor } from '../config/background-jobs.js'
 import { cacheBytesOf } from '../config/cache-size.js'
 import { withinCapacity, withShare } from './capacity.js'
-import { admitRocksdb } from './rocksdb-version.js'
-import type { RocksdbAdmission } from './rocksdb-version.js'
+import { admitRocksdb, type RocksdbAdmission } from './rocksdb-version.js'
 import { Closers } from '../runtime/process/closers.js'
 import { usableCores } from '../runtime/process/cpu-limit.js'
-import { claimFolder, folderNames } from '../runtime/files/data-folder.js'
-import type { FolderKind } from '../runtime/files/data-folder.js'
+import { claimFolder, folderNames, type FolderKind } from '../runtime/files/data-folder.js'
 import type { StoreFormat } from '../runtime/files/data-version.js'
-import { deviceOf, diskSpace, ensureFolder, probeSpace } from '../runtime/files/files.js'
-import type { DiskSpace } from '../runtime/files/files.js'
+import { deviceOf, diskSpace, ensureFolder, probeSpace, type DiskSpace } from '../runtime/files/files.js'
 import { startupErrorOf } from '../runtime/files/folder-errors.js'
 import { refuseForeignFiles } from '../runtime/files/foreign-files.js'
 import { Placeholder } from '../runtime/files/placeholder.js'
@@ -227,7 +223,8 @@ function orStorageError(measure: () => DiskSpace): DiskSpace {
 
 /** `db` and `raft` may each be a mount point or a link to another volume. The placeholder is on the volume of the folder itself. */
 function storeSpace(folder: string, placeholder: Placeholder): DiskSpace {
-  const [db, raft] = [join(folder, 'db'), join(folder, 'raft')]
+  const db = join(folder, 'db')
+  const raft = join(folder, 'raft')
   const ofFolder = placeholder.watch(diskSpace(folder))
   const device = deviceOf(folder)
   const [dbDevice = device, raftDevice = device] = [deviceOf(db), deviceOf(raft)]

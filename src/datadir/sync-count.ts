@@ -1,6 +1,5 @@
 import { regionId } from '../common/ids.js'
-import { LogStateKind } from '../engine/api.js'
-import type { RaftLog } from '../engine/api.js'
+import { LogStateKind, type RaftLog } from '../engine/api.js'
 import { withAppend } from '../engine/wrapped-log.js'
 
 const ownRecord = regionId(0)

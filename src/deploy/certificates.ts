@@ -23,8 +23,9 @@ import {
   initialTrust,
   trustSchema,
   wantedCertificates,
+  type Trust,
+  type WantedCertificate,
 } from './trust.js'
-import type { Trust, WantedCertificate } from './trust.js'
 
 /** The folder of a new CA, until it has replaced the old one. */
 const nextCa = 'next'
@@ -208,7 +209,8 @@ export class Certificates {
       await new CertificateAuthority(this.#path(nextCa)).create()
       this.update({ caPhase: 'trusting' })
     }
-    const [old, next] = [this.pem('ca'), this.#nextCa()]
+    const old = this.pem('ca')
+    const next = this.#nextCa()
     if (!old.includes(next)) this.#replaceCaFile(`${old.trimEnd()}\n${next}`)
   }
 

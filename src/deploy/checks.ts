@@ -4,16 +4,23 @@ import { isIP, SocketAddress } from 'node:net'
 import { bytesText } from '../dashboard/format.js'
 import { dataDirsKey, storesKey } from '../config/node-schema.js'
 import { readToml } from '../config/toml.js'
-import { apiV2Ports, configPathOf, dataPathOf, hostPaths, instanceOf, ports, services, unitOf } from './layout.js'
-import type { Service } from './layout.js'
+import {
+  apiV2Ports,
+  configPathOf,
+  dataPathOf,
+  hostPaths,
+  instanceOf,
+  ports,
+  services,
+  unitOf,
+  type Service,
+} from './layout.js'
 import { nodeOn, storesOn } from './live-cluster.js'
 import { stateOf } from './probe.js'
-import { dataDirsOf } from './render.js'
-import type { Credentials } from './render.js'
+import { dataDirsOf, type Credentials } from './render.js'
 import type { DebianPackage } from './scripts.js'
 import type { HostRecord, State } from './state.js'
-import { serviceNames } from './steps.js'
-import type { Survey, Surveyed } from './steps.js'
+import { serviceNames, type Survey, type Surveyed } from './steps.js'
 import type { Topology } from './topology.js'
 
 /** Beyond this difference, stores stop trusting their own clock. */

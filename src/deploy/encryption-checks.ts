@@ -4,8 +4,7 @@ import { exposingKeyBits } from '../runtime/files/secret-mode.js'
 import type { Findings } from './checks.js'
 import { encryptionPrefix } from './encryption-section.js'
 import type { Extension } from './extension.js'
-import { dataPathOf } from './layout.js'
-import type { Service } from './layout.js'
+import { dataPathOf, type Service } from './layout.js'
 import { backupDirectoryOf, dataDirsOf } from './render.js'
 import { adoptKey } from './start-check.js'
 import type { Surveyed, Task } from './steps.js'
@@ -55,13 +54,16 @@ function probe(host: Host, topology: Topology): string {
 
 /** A missing master key is left to the check before a start (start-check.ts). @returns reasons not to deploy */
 function check(found: Findings, topology: Topology, hosts: readonly Surveyed[]): string[] {
-  const [problems, warnings, backupKeys] = [[] as string[], new Set<string>(), new Set<string>()]
+  const problems = [] as string[]
+  const warnings = new Set<string>()
+  const backupKeys = new Set<string>()
   for (const { host, facts } of hosts) {
     const files = keyFilesOf(host, topology)
     for (const [at, { title, path }] of files.entries()) {
       const [, mode, owner, group = '', digest = ''] =
         facts.lines('keyfile').find(([number]) => Number(number) === at) ?? []
-      const [subject, bits] = [`${host.address}: the ${title} ${path}`, parseInt(mode ?? '', 8)]
+      const subject = `${host.address}: the ${title} ${path}`
+      const bits = parseInt(mode ?? '', 8)
       const isFirst = files.findIndex(other => other.path === path) === at
       if (mode === undefined) {
         if (title === 'backup key' && isFirst) problems.push(`${subject} is missing: put it on every PD host`)

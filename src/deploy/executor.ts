@@ -4,11 +4,9 @@ import { pMapSettled } from 'p-map'
 import { problemsAgainstStop } from '../health/stop-problems.js'
 import { CommandError } from '../runtime/process/command-error.js'
 import { reportedEventsMax } from '../wire/event-messages.js'
-import { hostPaths, instanceOf } from './layout.js'
-import type { Service } from './layout.js'
+import { hostPaths, instanceOf, type Service } from './layout.js'
 import { nodeOn } from './live-cluster.js'
-import { certificateFiles, certificateOf } from './render.js'
-import type { Credentials, RenderedFile } from './render.js'
+import { certificateFiles, certificateOf, type Credentials, type RenderedFile } from './render.js'
 import { isDead, outstanding, stillAway } from './restart-safety.js'
 import {
   configureScript,
@@ -24,8 +22,7 @@ import {
 } from './scripts.js'
 import { withEdit, withWritten } from './setting-events.js'
 import type { State } from './state.js'
-import { actionText, serviceNames } from './steps.js'
-import type { Plan, Step, Stop } from './steps.js'
+import { actionText, serviceNames, type Plan, type Step, type Stop } from './steps.js'
 import type { Host } from './topology.js'
 import type { World } from './world.js'
 
@@ -260,7 +257,8 @@ export class Executor {
   /** Waits until the services are safe to stop, and begins the node's maintenance. @returns the ids of its stores that respond */
   async #untilSafe({ host: { address }, running }: Stop): Promise<number[]> {
     const { cluster } = this.#world
-    const [unsafe, stopsNode] = [`${address} is not safe to stop`, running.includes('node')]
+    const unsafe = `${address} is not safe to stop`
+    const stopsNode = running.includes('node')
     let stores: number[] = []
     await this.#until(unsafe, async () => {
       const [health, nodes] = await Promise.all([cluster.health(), stopsNode ? cluster.nodes() : []])

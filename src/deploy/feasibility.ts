@@ -8,8 +8,7 @@ import { nodeSchema, storesKey } from '../config/node-schema.js'
 import { pdSchema } from '../config/pd-schema.js'
 import { memoryLimitKey } from '../config/tuning-fields.js'
 import { automaticCount } from '../supervisor/resources.js'
-import { configuredValue } from './checks.js'
-import type { Findings } from './checks.js'
+import { configuredValue, type Findings } from './checks.js'
 import { configPathOf } from './layout.js'
 import { storesOn } from './live-cluster.js'
 import { isActive } from './probe.js'
@@ -50,7 +49,8 @@ function placementProblems(member: Host, nodes: readonly Host[], survey: Survey)
   const labels = String(pdValue(member, 'replication.location-labels'))
     .split(',')
     .flatMap(label => label.trim() || [])
-  const [problems, wanted] = [[] as string[], `replication.max-replicas is ${replicas}`]
+  const problems = [] as string[]
+  const wanted = `replication.max-replicas is ${replicas}`
   const count = distinct(nodes, host => host.labels)
   const stores = nodes.reduce((sum, host) => sum + storesMaxOf(host, survey), 0)
   if (count >= safeNodesMin && count < replicas)

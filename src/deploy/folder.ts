@@ -6,14 +6,10 @@ import { isCode, readFileIfThere, writeFileDurably } from '../runtime/files/file
 import { readTomlText } from '../config/toml.js'
 import { CommandError, usageError } from '../runtime/process/command-error.js'
 import { createClusterSecretFile, readSecretFile } from '../security/cluster-secret.js'
-import { Certificates, need, writing } from './certificates.js'
-import type { IssueOptions } from './certificates.js'
-import { clientFiles } from './render.js'
-import type { Credentials, RenderedFile } from './render.js'
-import { readState, secretPath, statePath, tlsFolder } from './state.js'
-import type { State } from './state.js'
-import { parseTopology, topologyTemplate } from './topology.js'
-import type { Topology } from './topology.js'
+import { Certificates, need, writing, type IssueOptions } from './certificates.js'
+import { clientFiles, type Credentials, type RenderedFile } from './render.js'
+import { readState, secretPath, statePath, tlsFolder, type State } from './state.js'
+import { parseTopology, topologyTemplate, type Topology } from './topology.js'
 
 export const topologyPath = (folder: string): string => join(folder, 'topology.toml')
 
@@ -30,7 +26,8 @@ export function writeFiles(root: string, files: readonly RenderedFile[]): void {
 
 /** @throws CommandError */
 export function createFolder(folder: string, addresses: readonly string[]): void {
-  const [path, text] = [topologyPath(folder), topologyTemplate(addresses)]
+  const path = topologyPath(folder)
+  const text = topologyTemplate(addresses)
   if (existsSync(path)) throw usageError(`${path} exists: edit it, or choose another folder with --cluster`)
   parseTopology(path, text)
   // It may get S3 keys, and others may be able to enter a folder that existed.

@@ -15,8 +15,7 @@ import type { Extension, ExtensionInput, ExtensionPlan, ServiceStatus, StatusInp
 import { configPathOf } from './layout.js'
 import type { LiveGrant } from './live-cluster.js'
 import type { Survey } from './steps.js'
-import { tenantsOf } from './topology-grants.js'
-import type { WantedGrant } from './topology-grants.js'
+import { tenantsOf, type WantedGrant } from './topology-grants.js'
 import { clusterTask } from './trust-steps.js'
 
 const isFor = (wanted: WantedGrant, live: LiveGrant): boolean =>

@@ -33,7 +33,8 @@ function acquire(settings: Topology['ssh'], folder: string, host: Host): Promise
     for (const stream of [child.stdin, child.stdout, child.stderr]) stream.destroy()
   }
   // The wall clock also runs while this machine sleeps.
-  let [confirmedAtMs, output] = [-Infinity, '']
+  let confirmedAtMs = -Infinity
+  let output = ''
   const isHeld = (): boolean => Date.now() - confirmedAtMs < silenceSeconds * 1_000 - 2 * heartbeatMs
   return new Promise(resolve => {
     const timer = setTimeout(() => settle(false), acquireMsMax)

@@ -13,8 +13,7 @@ import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { commandTls, tlsEnvironment } from '../security/command-tls.js'
 import { httpGet } from '../runtime/network/http-get.js'
 import type { ClusterEvent } from '../wire/event-messages.js'
-import { ports, withoutPort, withPort } from './layout.js'
-import type { Service } from './layout.js'
+import { ports, withoutPort, withPort, type Service } from './layout.js'
 import { adminFiles } from './state.js'
 
 export interface Health {

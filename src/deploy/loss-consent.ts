@@ -1,8 +1,7 @@
 /** `karst cluster start --accept-data-loss`. systemd owns the nodes' command lines, so the consent is a file in each data folder. */
 import { shellWord } from '../common/shell.js'
 import { lossConsentFile } from '../runtime/files/loss-consent-file.js'
-import { dataPathOf } from './layout.js'
-import type { Service } from './layout.js'
+import { dataPathOf, type Service } from './layout.js'
 import { dataDirsOf } from './render.js'
 import type { Plan, Step } from './steps.js'
 import type { Host } from './topology.js'

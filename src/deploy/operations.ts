@@ -1,11 +1,9 @@
 /** The commands of `karst cluster`. Each one surveys the hosts, plans, shows the plan and carries it out. */
 import { checkOwner, Findings } from './checks.js'
-import { forAll } from './executor.js'
-import type { World } from './executor.js'
+import { forAll, type World } from './executor.js'
 import { extensions } from './extensions.js'
 import { floorProblems, isBelowFloor, packageProblems, versionsOf } from './floor.js'
-import { writeFiles } from './folder.js'
-import type { ClusterFolder } from './folder.js'
+import { writeFiles, type ClusterFolder } from './folder.js'
 import { instanceOf, slugOf } from './layout.js'
 import type { Health } from './live-cluster.js'
 import { configureStep, planDeployment, stateFor, tlsProblem } from './plan-deploy.js'
@@ -17,8 +15,17 @@ import { planUpgrade } from './plan-upgrade.js'
 import { stateOf } from './probe.js'
 import { hostFiles } from './render.js'
 import type { DebianPackage } from './scripts.js'
-import { carryOut, checkSkipped, liveView, messageOf, probe, refused, rollingInput, survey } from './session.js'
-import type { Session } from './session.js'
+import {
+  carryOut,
+  checkSkipped,
+  liveView,
+  messageOf,
+  probe,
+  refused,
+  rollingInput,
+  survey,
+  type Session,
+} from './session.js'
 import { mustState } from './state.js'
 import { serviceNames } from './steps.js'
 

@@ -15,16 +15,13 @@ import {
 } from './checks.js'
 import { checkFeasible } from './feasibility.js'
 import { isOlder, packageProblems } from './floor.js'
-import { configPathOf, dataPathOf, instanceOf, services as allServices } from './layout.js'
-import type { Service } from './layout.js'
+import { configPathOf, dataPathOf, instanceOf, services as allServices, type Service } from './layout.js'
 import { finishPlan, rollingOrder, runningOf, startStages, stopOf } from './plan-rolling.js'
-import { dataDirsOf, hostFiles } from './render.js'
-import type { Credentials, RenderedFile } from './render.js'
+import { dataDirsOf, hostFiles, type Credentials, type RenderedFile } from './render.js'
 import type { DebianPackage } from './scripts.js'
 import { settingChanges } from './setting-events.js'
 import { startCheckSteps } from './start-check.js'
-import { addressesOf } from './state.js'
-import type { HostRecord, State } from './state.js'
+import { addressesOf, type HostRecord, type State } from './state.js'
 import type { Plan, Step, Survey, Surveyed } from './steps.js'
 import type { Topology } from './topology.js'
 
@@ -83,7 +80,8 @@ export function configureStep(
   const files = wanted.filter(({ path, text }) => facts.hashes.get(path) !== sha256Of(text))
   if (files.length === 0) return undefined
   const difference = ({ path, text }: RenderedFile): string[] => {
-    const [before, after] = [linesOf(facts.texts.get(path) ?? ''), linesOf(text)]
+    const before = linesOf(facts.texts.get(path) ?? '')
+    const after = linesOf(text)
     return [
       ...before.filter(line => !after.includes(line)).map(line => `- ${line}`),
       ...after.filter(line => !before.includes(line)).map(line => `+ ${line}`),
@@ -175,10 +173,13 @@ function hostSteps(
   { topology, survey, credentials }: DeployInput,
   state: State,
 ): { checks: Step[]; early: Step[]; rolling: Record<Service, Step[]> } {
-  const [checks, early, rolling] = [[] as Step[], [] as Step[], { pd: [] as Step[], node: [] as Step[] }]
+  const checks = [] as Step[]
+  const early = [] as Step[]
+  const rolling = { pd: [] as Step[], node: [] as Step[] }
   for (const one of rollingOrder({ state, survey })) {
     const { host } = one
-    const [files, running] = [hostFiles(topology, state, host, credentials), runningOf(one)]
+    const files = hostFiles(topology, state, host, credentials)
+    const running = runningOf(one)
     const changed = configureStep(one, files)?.outdates ?? []
     const isOutdated = (service: Service): boolean =>
       changed.includes(service) || state.pendingRestarts.includes(instanceOf(host.address, service))
@@ -229,10 +230,8 @@ export function planDeployment(input: DeployInput): Plan {
   }
   const disabling = (before?.hosts ?? []).flatMap((record): Step[] => {
     const kept = topology.hosts.find(host => host.address === record.address)?.services ?? []
-    const [removed, one] = [
-      checkRemoval(found, record, kept, survey, before?.isFounded === true),
-      surveyed(record.address),
-    ]
+    const removed = checkRemoval(found, record, kept, survey, before?.isFounded === true)
+    const one = surveyed(record.address)
     return one === undefined ? [] : removed.map(service => ({ kind: 'disable', host: one.host, service }))
   })
   const next = { ...stateFor(topology, before), isFounded: before?.isFounded === true || survey.live !== undefined }

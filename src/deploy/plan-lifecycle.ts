@@ -5,10 +5,8 @@ import { readToml } from '../config/toml.js'
 import { CommandError } from '../runtime/process/command-error.js'
 import { checkOwner, Findings } from './checks.js'
 import type { StepContext } from './executor.js'
-import { configPathOf, instanceOf } from './layout.js'
-import type { Service } from './layout.js'
-import { configureStep, planDeployment } from './plan-deploy.js'
-import type { DeployInput } from './plan-deploy.js'
+import { configPathOf, instanceOf, type Service } from './layout.js'
+import { configureStep, planDeployment, type DeployInput } from './plan-deploy.js'
 import {
   busyOf,
   checkDeployed,
@@ -18,16 +16,14 @@ import {
   runningOf,
   startStages,
   stopOf,
+  type RollingInput,
 } from './plan-rolling.js'
-import type { RollingInput } from './plan-rolling.js'
-import { hostFiles } from './render.js'
-import type { RenderedFile } from './render.js'
+import { hostFiles, type RenderedFile } from './render.js'
 import { barsStop } from './restart-safety.js'
 import { reloadScript } from './scripts.js'
 import { schemas } from './setting-events.js'
 import { startCheckSteps } from './start-check.js'
-import { serviceNames } from './steps.js'
-import type { Plan, Step, Surveyed } from './steps.js'
+import { serviceNames, type Plan, type Step, type Surveyed } from './steps.js'
 
 /** How often `reload` polls a service for its new settings, once a second. */
 const reloadPollsMax = 30
@@ -118,7 +114,8 @@ export function planReload(input: DeployInput, rolling: RollingInput): Plan {
   const { topology, credentials, survey } = input
   const found = checkDeployed(rolling)
   const { problems, warnings, state } = planDeployment({ ...input, force: true })
-  const [checks, steps] = [[] as Step[], [] as Step[]]
+  const checks = [] as Step[]
+  const steps = [] as Step[]
   for (const one of survey.hosts) {
     const { address } = one.host
     const files = hostFiles(topology, state, one.host, credentials)

@@ -9,16 +9,13 @@ import {
   configuredValue,
   Findings,
 } from './checks.js'
-import { configPathOf, instanceOf, services as allServices } from './layout.js'
-import type { Service } from './layout.js'
+import { configPathOf, instanceOf, services as allServices, type Service } from './layout.js'
 import { isActive, stateOf } from './probe.js'
 import type { Credentials } from './render.js'
 import { isAiling } from './restart-safety.js'
 import { startCheckSteps } from './start-check.js'
-import { addressesOf } from './state.js'
-import type { State } from './state.js'
-import { serviceNames } from './steps.js'
-import type { Plan, Step, Stop, Survey, Surveyed } from './steps.js'
+import { addressesOf, type State } from './state.js'
+import { serviceNames, type Plan, type Step, type Stop, type Survey, type Surveyed } from './steps.js'
 
 /** With fewer members or nodes, stopping one costs a majority. */
 export const redundantMin = 3

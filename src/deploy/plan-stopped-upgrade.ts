@@ -11,12 +11,18 @@
 import { checkNewDisks, checkShrinking, Findings } from './checks.js'
 import { floorProblems, hostsBelowFloor } from './floor.js'
 import { configureStep } from './plan-deploy.js'
-import { busyOf, checkDeployed, checkStarts, finishPlan, runningOf, startStages } from './plan-rolling.js'
-import type { RollingInput } from './plan-rolling.js'
+import {
+  busyOf,
+  checkDeployed,
+  checkStarts,
+  finishPlan,
+  runningOf,
+  startStages,
+  type RollingInput,
+} from './plan-rolling.js'
 import { checkRelease, isOutdated, planUpgrade } from './plan-upgrade.js'
 import { dataDirsOf, hostFiles } from './render.js'
-import { stagedProgram } from './scripts.js'
-import type { DebianPackage } from './scripts.js'
+import { stagedProgram, type DebianPackage } from './scripts.js'
 import { deployedPart } from './services/daemons.js'
 import { startCheckSteps } from './start-check.js'
 import type { Plan, Step, Survey } from './steps.js'
@@ -58,7 +64,8 @@ function fileSteps(
 ): FileSteps {
   const steps: FileSteps = { checks: [], writing: [] }
   for (const one of survey.hosts) {
-    const [files, running] = [hostFiles(topology, state, one.host, credentials), runningOf(one)]
+    const files = hostFiles(topology, state, one.host, credentials)
+    const running = runningOf(one)
     const configure = configureStep(one, files)
     // A service that is stopped reads the new files when it starts.
     if (configure !== undefined)

@@ -7,11 +7,9 @@
  * The old release may be why a service is down, so none is started with it. In each of the two phases, the services that are down come
  * first: the others may not be safe to stop without them.
  */
-import { checkSystem } from './checks.js'
-import type { Findings } from './checks.js'
+import { checkSystem, type Findings } from './checks.js'
 import { isOlder, releaseOf } from './floor.js'
-import { instanceOf } from './layout.js'
-import type { Service } from './layout.js'
+import { instanceOf, type Service } from './layout.js'
 import { storesOn } from './live-cluster.js'
 import { configureStep } from './plan-deploy.js'
 import {
@@ -23,11 +21,10 @@ import {
   rollingOrder,
   runningOf,
   startStages,
+  type RollingInput,
 } from './plan-rolling.js'
-import type { RollingInput } from './plan-rolling.js'
 import { plaintextDropIns } from './render.js'
-import { stagedProgram } from './scripts.js'
-import type { DebianPackage } from './scripts.js'
+import { stagedProgram, type DebianPackage } from './scripts.js'
 import { startCheckSteps } from './start-check.js'
 import { addressesOf } from './state.js'
 import type { Plan, Step, Surveyed } from './steps.js'
@@ -81,7 +78,8 @@ export function planUpgrade(input: RollingInput, release: DebianPackage, hasFile
   const found = checkDeployed(input)
   checkRelease(found, input, release)
   checkStarts(found, input, () => true)
-  const [order, isCold] = [rollingOrder(input), isDown(input)]
+  const order = rollingOrder(input)
+  const isCold = isDown(input)
   const isInstalled = (one: Surveyed): boolean => hasPackage(one, release)
   const outdated = order.filter(one => isOutdated(one, release))
   const serving = (one: Surveyed): Service[] => (isCold ? [] : runningOf(one))

@@ -11,8 +11,8 @@ import {
   services,
   unitOf,
   upgradeDropInOf,
+  type Service,
 } from './layout.js'
-import type { Service } from './layout.js'
 import { waitForOtherScripts } from './scripts.js'
 
 export interface DiskFacts {

@@ -3,8 +3,7 @@ import { parseJsonAs } from '../common/encoding/json-shape.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { shellWord } from '../common/shell.js'
 import { forAll } from './executor.js'
-import { copyPaths, hostCopy } from './host-copy.js'
-import type { HostCopy } from './host-copy.js'
+import { copyPaths, hostCopy, type HostCopy } from './host-copy.js'
 import {
   addonCertificatePaths,
   configPathOf,
@@ -15,15 +14,13 @@ import {
   unitOf,
   withoutPort,
   withPort,
+  type Service,
 } from './layout.js'
-import type { Service } from './layout.js'
 import { isActive, parseFacts, probeScript } from './probe.js'
-import { pdHostsOf, usesTls } from './recovered-topology.js'
-import type { DeployedHost } from './recovered-topology.js'
+import { pdHostsOf, usesTls, type DeployedHost } from './recovered-topology.js'
 import { messageOf, refused } from './session.js'
 import type { Remote } from './ssh.js'
-import { hostsMax, isHostAddress, parseTopology } from './topology.js'
-import type { Host } from './topology.js'
+import { hostsMax, isHostAddress, parseTopology, type Host } from './topology.js'
 
 export interface ReadHost extends DeployedHost {
   readonly version: string
@@ -113,7 +110,8 @@ async function membershipOf(remote: Remote, host: Host, read: ReadHost): Promise
     const page = pages.filter(one => one.ok)[at]?.value
     return isObject(page) && Array.isArray(page[key]) ? page[key].filter(isObject) : []
   }
-  const [stores, members] = [listOf('stores', 0), listOf('members', 1)]
+  const stores = listOf('stores', 0)
+  const members = listOf('members', 1)
   if (stores.length === 0 || members.length === 0) return undefined
   return {
     stores: stores.filter(({ state }) => state !== 'tombstone').map(({ address }) => withoutPort(String(address))),
@@ -137,8 +135,11 @@ export async function discover(
   skipped: readonly string[],
   known: readonly Host[],
 ): Promise<Discovery> {
-  const [read, failures, tried] = [[] as ReadHost[], new Map<string, string>(), new Set<string>()]
-  let [copy, live] = [undefined as HostCopy | undefined, undefined as Membership | undefined]
+  const read = [] as ReadHost[]
+  const failures = new Map<string, string>()
+  const tried = new Set<string>()
+  let copy = undefined as HostCopy | undefined
+  let live = undefined as Membership | undefined
   let described = known
   const hostOf = (address: string): Host => bareHost(address, described.find(host => host.address === address)?.ssh)
   for (let next = seeds; next.length > 0 && tried.size <= 2 * hostsMax;) {

@@ -8,8 +8,7 @@ import { existsSync, mkdtempSync, renameSync } from 'node:fs'
 import { basename, isAbsolute, join, resolve } from 'node:path'
 import { readFileIfThere } from '../runtime/files/files.js'
 import { readText } from '../runtime/files/text-file.js'
-import { parseAccessList } from '../security/access-list.js'
-import type { AccessList } from '../security/access-list.js'
+import { parseAccessList, type AccessList } from '../security/access-list.js'
 import { commonNameOf } from '../transport/tls/credentials.js'
 import { floorRelease } from '../wire/features.js'
 import { certificatesIn, writing } from './certificates.js'
@@ -18,20 +17,15 @@ import { isBelowFloor } from './floor.js'
 import { topologyPath, writeFiles } from './folder.js'
 import { addonCertificatePaths, addonCertificates, dataPathOf, hostPaths } from './layout.js'
 import { recovered } from './migrations/shared-name.js'
-import { discover, serviceMarks } from './recover-survey.js'
-import type { Discovery, ReadHost } from './recover-survey.js'
+import { discover, serviceMarks, type Discovery, type ReadHost } from './recover-survey.js'
 import { foundersOf, hostSection, namesOf, recordOf, settingLines, topologyOf, usesTls } from './recovered-topology.js'
-import { certificateOf, toml } from './render.js'
-import type { RenderedFile } from './render.js'
+import { certificateOf, toml, type RenderedFile } from './render.js'
 import { refused } from './session.js'
 import type { Remote } from './ssh.js'
-import { secretPath, statePath, tlsFolder } from './state.js'
-import type { HostRecord, State } from './state.js'
-import { parseTopology } from './topology.js'
-import type { Topology } from './topology.js'
+import { secretPath, statePath, tlsFolder, type HostRecord, type State } from './state.js'
+import { parseTopology, type Topology } from './topology.js'
 import { tenantsOf } from './topology-grants.js'
-import { initialTrust } from './trust.js'
-import type { Trust } from './trust.js'
+import { initialTrust, type Trust } from './trust.js'
 
 export interface RecoveryInput {
   readonly path: string
@@ -63,11 +57,13 @@ function stateOf({ copy, hosts, skipped }: Discovery): State {
       throw refused([
         `${address}: only this host can tell whether it has founded PD. Bring it back, or remove its member`,
       ])
-    const [disks, joins] = [[dataPathOf(address, 'node')], founders?.includes(address) !== true]
+    const disks = [dataPathOf(address, 'node')]
+    const joins = founders?.includes(address) !== true
     return copied(address) ?? { address, services: services.length > 0 ? services : ['node'], disks, joins }
   })
   const read = hosts.flatMap((host): HostRecord[] => {
-    const [own, known] = [recordOf(host), copied(host.address)]
+    const own = recordOf(host)
+    const known = copied(host.address)
     if (known === undefined) return own.services.length > 0 ? [own] : []
     return [
       own.services.length > 0 && known.services.every(service => own.services.includes(service))
@@ -130,7 +126,8 @@ function tlsFiles(hosts: readonly ReadHost[], topology: Topology): RenderedFile[
     { path: 'tls/trust.json', text: json(trust) },
     ...pairs.flatMap(({ address, name, paths }): RenderedFile[] => {
       const { files } = hosts.find(host => host.address === address) ?? {}
-      const [cert, key] = [files?.get(paths.cert), files?.get(paths.key)]
+      const cert = files?.get(paths.cert)
+      const key = files?.get(paths.key)
       if (cert === undefined || key === undefined) return []
       return [
         { path: `tls/${name}.pem`, text: cert },

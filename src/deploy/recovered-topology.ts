@@ -1,8 +1,7 @@
 /** Reads a topology back from the hosts' configuration files: the inverse of render.ts, for hosts that no copy of it describes. */
 import type { Role } from '../common/roles.js'
 import { readToml } from '../config/toml.js'
-import { dataPathOf, services, slugOf, withoutPort } from './layout.js'
-import type { Service } from './layout.js'
+import { dataPathOf, services, slugOf, withoutPort, type Service } from './layout.js'
 import type { HostRecord } from './state.js'
 import { derivedKey } from './topology-reader.js'
 import type { Topology } from './topology.js'

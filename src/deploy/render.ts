@@ -16,12 +16,10 @@ import {
   ports,
   tlsPaths,
   withPort,
+  type Service,
 } from './layout.js'
-import type { Service } from './layout.js'
-import { addressesOf } from './state.js'
-import type { State } from './state.js'
-import { hostsWith } from './topology.js'
-import type { Host, Settings, Topology } from './topology.js'
+import { addressesOf, type State } from './state.js'
+import { hostsWith, type Host, type Settings, type Topology } from './topology.js'
 
 export interface RenderedFile {
   readonly path: string

@@ -1,6 +1,5 @@
 /** What the cluster's problems mean for the order and the end of a command. Whether a host can stop is decided in health/can-stop.ts. */
-import { hasImpact as has, isAboutStores } from '../meta/problems.js'
-import type { Problem } from '../meta/problems.js'
+import { hasImpact as has, isAboutStores, type Problem } from '../meta/problems.js'
 import type { LiveNode } from './live-cluster.js'
 
 const storeIdsOn = (nodes: readonly LiveNode[], address: string): number[] =>

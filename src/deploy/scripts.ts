@@ -5,8 +5,7 @@
 import { posix } from 'node:path'
 import { shellWord } from '../common/shell.js'
 import { plaintextVariable } from '../config/plaintext.js'
-import { configPathOf, hostPaths, unitOf, upgradeDropInOf } from './layout.js'
-import type { Service } from './layout.js'
+import { configPathOf, hostPaths, unitOf, upgradeDropInOf, type Service } from './layout.js'
 import type { RenderedFile } from './render.js'
 import { progressPrefix } from './ssh.js'
 
@@ -72,7 +71,8 @@ sync ${temporary}`
   const replace = ({ path }: RenderedFile): string => `mv ${shellWord(`${path}.new`)} ${shellWord(path)}`
   const check = ({ path, service }: RenderedFile): string[] =>
     service !== undefined && path.endsWith('.toml') ? [configCheck('karst', service, `${path}.new`)] : []
-  const [credentials, configuration] = [files.filter(file => !file.service), files.filter(file => file.service)]
+  const credentials = files.filter(file => !file.service)
+  const configuration = files.filter(file => file.service)
   return [
     waitForOtherScripts,
     ...files.map(write),
@@ -152,7 +152,8 @@ ${unitScript('restart', address, 'pd')}`
  * @param release  undefined if the host has the package, and only PD still runs from the staging folder
  */
 export function upgradeScript(release: DebianPackage | undefined, address: string): string {
-  const [dropIn, aside] = [shellWord(upgradeDropInOf(address)), shellWord(`${upgradeDropInOf(address)}.old`)]
+  const dropIn = shellWord(upgradeDropInOf(address))
+  const aside = shellWord(`${upgradeDropInOf(address)}.old`)
   const restore = `[ ! -e ${aside} ] || mv ${aside} ${dropIn}; systemctl daemon-reload; exit 1`
   return `${packageTools}
 systemctl reset-failed 'karst-*@*'

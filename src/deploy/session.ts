@@ -1,8 +1,7 @@
 /** What all commands that change hosts have in common: the survey before the plan, and carrying the plan out. */
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { clockOffsetMsMax, Findings } from './checks.js'
-import { Executor, forAll, messageOf } from './executor.js'
-import type { World } from './executor.js'
+import { Executor, forAll, messageOf, type World } from './executor.js'
 import type { ExtensionPlan, Request } from './extension.js'
 import { extensions } from './extensions.js'
 import { floorProblems } from './floor.js'
@@ -12,10 +11,8 @@ import type { RollingInput } from './plan-rolling.js'
 import { isActive, parseFacts, probeScript } from './probe.js'
 import { dataDirsOf } from './render.js'
 import { withSettledEdits } from './setting-events.js'
-import { mustState } from './state.js'
-import type { State } from './state.js'
-import { planLines } from './steps.js'
-import type { Plan, Survey, Surveyed } from './steps.js'
+import { mustState, type State } from './state.js'
+import { planLines, type Plan, type Survey, type Surveyed } from './steps.js'
 import type { Host } from './topology.js'
 
 export interface Session {
@@ -40,7 +37,8 @@ export async function probe(
   { state, topology }: Pick<ClusterFolder, 'state' | 'topology'>,
 ): Promise<Surveyed> {
   const earlier = state?.hosts.find(({ address }) => address === host.address)?.disks ?? []
-  const [disks, sentMs] = [[...new Set([...dataDirsOf(host), ...earlier])], nowMs()]
+  const disks = [...new Set([...dataDirsOf(host), ...earlier])]
+  const sentMs = nowMs()
   const more = extensions.flatMap(extension => extension.probe?.(host, topology) ?? [])
   const output = await remote.run(host, probeScript(host.address, disks, more))
   return { host, facts: parseFacts(output, disks, sentMs, nowMs()) }

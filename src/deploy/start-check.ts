@@ -7,12 +7,10 @@
 import { posix } from 'node:path'
 import { shellWord } from '../common/shell.js'
 import { configuredValue, newDisksOf } from './checks.js'
-import { configPathOf, dataPathOf, dropInFolderOf, hostPaths, instanceOf, unitOf } from './layout.js'
-import type { Service } from './layout.js'
+import { configPathOf, dataPathOf, dropInFolderOf, hostPaths, instanceOf, unitOf, type Service } from './layout.js'
 import type { RenderedFile } from './render.js'
 import { waitForOtherScripts } from './scripts.js'
-import { namesOf } from './steps.js'
-import type { Surveyed, Task } from './steps.js'
+import { namesOf, type Surveyed, type Task } from './steps.js'
 
 const folder = '/run/karst-start-check'
 const masterKeys = ['master-key', 'previous-master-key'].map(name => `security.encryption.${name}.path`)
@@ -91,7 +89,8 @@ systemctl cat ${shellWord(unitOf(address, service))} > ${folder}/unit 2> ${folde
 } > ${unitPaths[at]!}`
   }
   const run = (service: Service): string => {
-    const [unit, name] = [shellWord(checkOf(service)), namesOf([service])]
+    const unit = shellWord(checkOf(service))
+    const name = namesOf([service])
     const heading = `${name} could not start, so nothing was stopped. As the user karst, in the sandbox of its unit:`
     return `: > ${folder}/output
 if ! systemctl start ${unit} 2>/dev/null; then

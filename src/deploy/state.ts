@@ -1,8 +1,7 @@
 /** state.json: what the commands must remember of a cluster. Everything else they read from the hosts and from PD. */
 import { join } from 'node:path'
 import * as v from 'valibot'
-import { parseJsonAs, texts, word } from '../common/encoding/json-shape.js'
-import type { JsonOf } from '../common/encoding/json-shape.js'
+import { parseJsonAs, texts, word, type JsonOf } from '../common/encoding/json-shape.js'
 import { isObject } from '../common/encoding/json.js'
 import { readFileIfThere } from '../runtime/files/files.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'

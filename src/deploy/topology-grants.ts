@@ -2,8 +2,7 @@
 import { grantKeyspaceMistake } from '../meta/grants.js'
 import type { GrantAccess } from '../common/tenant.js'
 import { nameProblem } from '../pd/core/keyspace-rules.js'
-import { expected, listOf } from './topology-reader.js'
-import type { Expected, Reader } from './topology-reader.js'
+import { expected, listOf, type Expected, type Reader } from './topology-reader.js'
 
 export interface WantedGrant {
   readonly name: string

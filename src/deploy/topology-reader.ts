@@ -6,8 +6,7 @@ import { show } from '../config/fields.js'
 import { nodeSchema, storesKey } from '../config/node-schema.js'
 import { pdSchema } from '../config/pd-schema.js'
 import type { TomlEntry } from '../config/toml.js'
-import { addons, services } from './layout.js'
-import type { Service } from './layout.js'
+import { addons, services, type Service } from './layout.js'
 
 export type Settings = Readonly<Record<string, unknown>>
 

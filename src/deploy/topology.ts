@@ -1,19 +1,22 @@
 /** topology.toml, the one file that an operator edits: its template, and its validation. */
 import { loadConfig, mistakeText } from '../config/load.js'
 import { shareOfMemory } from '../config/tikv-upstream.js'
-import { readToml } from '../config/toml.js'
-import type { TomlEntry } from '../config/toml.js'
+import { readToml, type TomlEntry } from '../config/toml.js'
 import { memoryLimitKey } from '../config/tuning-fields.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
-import { readGrants, tenantsOf } from './topology-grants.js'
-import type { WantedGrant } from './topology-grants.js'
+import { readGrants, tenantsOf, type WantedGrant } from './topology-grants.js'
 import { readEncryption } from './encryption-section.js'
-import { addonCertificates, addons, hostPaths, services, slugOf, tlsPaths } from './layout.js'
-import type { Addon, Service } from './layout.js'
-import { readApiCallers, readBackup, readMonitor, readTidbSettings } from './services/sections.js'
-import type { ApiCallers, BackupSection, MonitorSection } from './services/sections.js'
-import { expected, listOf, Reader, schemas } from './topology-reader.js'
-import type { Settings } from './topology-reader.js'
+import { addonCertificates, addons, hostPaths, services, slugOf, tlsPaths, type Addon, type Service } from './layout.js'
+import {
+  readApiCallers,
+  readBackup,
+  readMonitor,
+  readTidbSettings,
+  type ApiCallers,
+  type BackupSection,
+  type MonitorSection,
+} from './services/sections.js'
+import { expected, listOf, Reader, schemas, type Settings } from './topology-reader.js'
 
 export { isHostAddress } from './topology-reader.js'
 export type { Settings } from './topology-reader.js'
@@ -155,11 +158,9 @@ export function parseTopology(file: string, source: string): Topology {
     'read-write': names('read-write'),
     'read-only': names('read-only', 'monitor'),
   }
-  const [user, port, config] = [
-    reader.take('ssh.user', expected.sshWord),
-    reader.take('ssh.port', expected.port),
-    reader.take('ssh.config', expected.file),
-  ]
+  const user = reader.take('ssh.user', expected.sshWord)
+  const port = reader.take('ssh.port', expected.port)
+  const config = reader.take('ssh.config', expected.file)
   const topology: Topology = {
     tls,
     apiV2: reader.take('api-v2', expected.boolean) ?? false,

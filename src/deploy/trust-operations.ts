@@ -6,11 +6,9 @@ import { isOwnName } from './migrations/shared-name.js'
 import { sharedNameProblems } from './migrations/shared-name-steps.js'
 import { tlsProblem } from './plan-deploy.js'
 import { tidbCallers } from './render.js'
-import { carryOut, checkSkipped, refused, rollingInput } from './session.js'
-import type { Session } from './session.js'
+import { carryOut, checkSkipped, refused, rollingInput, type Session } from './session.js'
 import { mustState } from './state.js'
-import { hostsWith } from './topology.js'
-import type { Host } from './topology.js'
+import { hostsWith, type Host } from './topology.js'
 import { hasReached } from './trust.js'
 import { clusterTask, publish, reissue, skippedWarning, withdrawPending } from './trust-steps.js'
 
@@ -40,7 +38,8 @@ async function runRounds(
   const later = rounds.slice(1).map(({ text }) => `cluster: ${text}`)
   for (const [at, { text, prepare = () => {}, run }] of rounds.entries()) {
     const { state, survey, credentials } = await rollingInput(session, skipped)
-    const [found, hosts] = [new Findings(), survey.hosts.map(({ host }) => host)]
+    const found = new Findings()
+    const hosts = survey.hosts.map(({ host }) => host)
     checkSerial(found, state, survey)
     checkUnknownHosts(found, state.hosts, survey)
     for (const one of survey.hosts) {

@@ -6,8 +6,7 @@ import type { Role } from '../common/roles.js'
 import type { AccessList } from '../security/access-list.js'
 import { tenantsOf } from './topology-grants.js'
 import { addonCertificates, instanceOf } from './layout.js'
-import { formerHostNames, hostNameOf, migrated } from './migrations/shared-name.js'
-import type { SharedNameRecord } from './migrations/shared-name.js'
+import { formerHostNames, hostNameOf, migrated, type SharedNameRecord } from './migrations/shared-name.js'
 import type { Topology } from './topology.js'
 
 /**

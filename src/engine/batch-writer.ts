@@ -1,9 +1,7 @@
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
-import { rowHeaderBytes } from '../common/encoding/rows.js'
-import type { PackedRows } from '../common/encoding/rows.js'
-import { BatchOp, batchRecordHeaderBytes } from './api.js'
-import type { Cf } from './api.js'
+import { rowHeaderBytes, type PackedRows } from '../common/encoding/rows.js'
+import { BatchOp, batchRecordHeaderBytes, type Cf } from './api.js'
 
 const initialBytes = 256
 const keptBytesMax = 4 << 20

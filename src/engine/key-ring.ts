@@ -35,7 +35,11 @@ export interface FileCipher {
 }
 
 const magic = Buffer.from('KARSTENC')
-const [keyIdAt, ivAt, formatAt, crcAt, headerBytes] = [8, 16, 32, 36, 40]
+const keyIdAt = 8
+const ivAt = 16
+const formatAt = 32
+const crcAt = 36
+const headerBytes = 40
 const format = 1
 const cipherOf = (key: Uint8Array): string => `aes-${key.length * 8}-ctr`
 
@@ -124,7 +128,8 @@ export class KeyRing {
    */
   decryptFile(bytes: Buffer, path: string): Buffer {
     if (bytes.length < headerBytes) return bytes
-    const [keyId, iv] = [bytes.readUIntLE(keyIdAt, 6), bytes.subarray(ivAt, formatAt)]
+    const keyId = bytes.readUIntLE(keyIdAt, 6)
+    const iv = bytes.subarray(ivAt, formatAt)
     if (!headerOf(keyId, iv).equals(bytes.subarray(0, headerBytes))) return bytes
     const key = this.#keys.get(keyId)
     if (key === undefined) throw missingKeyError(keyId, path)

@@ -3,8 +3,7 @@ import { copyBytes } from '../common/encoding/bytes.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry, HardState } from '../raft/types.js'
 import type { LogBatch, LogStateKind } from './api.js'
-import { encodedEntryBytes, recordBytes } from './log-records.js'
-import type { LogOp } from './log-records.js'
+import { encodedEntryBytes, recordBytes, type LogOp } from './log-records.js'
 
 /** The LogBatch of both log implementations. It stores the operations as objects, and the native log packs them on append. */
 export class OpBatch implements LogBatch {

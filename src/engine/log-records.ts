@@ -1,7 +1,6 @@
 import { assert } from '../common/assert.js'
 import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
-import { unboxed } from '../common/ids.js'
-import type { LogIndex, RegionId, Term } from '../common/ids.js'
+import { unboxed, type LogIndex, type RegionId, type Term } from '../common/ids.js'
 import type { Entry, EntryType, HardState } from '../raft/types.js'
 import type { LogStateKind } from './api.js'
 
@@ -168,11 +167,18 @@ export function decodeDump(bytes: Uint8Array): RegionDump[] {
   }
   const regions: RegionDump[] = []
   for (let left = next(); left > 0; left--) {
-    const [regionId, truncatedIndex, truncatedTerm, lastIndex] = [next(), next(), next(), next()]
-    const [has, term, vote, commit] = [next(), next(), next(), next()]
+    const regionId = next()
+    const truncatedIndex = next()
+    const truncatedTerm = next()
+    const lastIndex = next()
+    const has = next()
+    const term = next()
+    const vote = next()
+    const commit = next()
     const states: RegionDump['states'][number][] = []
     for (let count = next(); count > 0; count--) {
-      const [kind, length] = [next(), next()]
+      const kind = next()
+      const length = next()
       states.push({ kind: kind as LogStateKind, bytes: copyBytes(bytes.subarray(at, at + length)) })
       at += Math.ceil(length / align) * align
     }

@@ -5,36 +5,34 @@ import { StorageError } from '../common/errors.js'
 import { afterKey } from '../common/keys/key-range.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
-import { BatchOp, Cf, wholeValue } from './api.js'
-import type {
-  Engine,
-  EngineDamage,
-  EngineSnapshot,
-  EngineStats,
-  ExpiryEstimate,
-  FamilyRange,
-  HiddenSize,
-  Hot,
-  LookupAllowance,
-  PendingRead,
-  RangeSize,
-  ReadDone,
-  ScanOptions,
-  ScanPage,
-  StagedRows,
-  StageDone,
-  ValuesPage,
+import {
+  BatchOp,
+  Cf,
+  wholeValue,
+  type Engine,
+  type EngineDamage,
+  type EngineSnapshot,
+  type EngineStats,
+  type ExpiryEstimate,
+  type FamilyRange,
+  type HiddenSize,
+  type Hot,
+  type LookupAllowance,
+  type PendingRead,
+  type RangeSize,
+  type ReadDone,
+  type ScanOptions,
+  type ScanPage,
+  type StagedRows,
+  type StageDone,
+  type ValuesPage,
 } from './api.js'
-import { isBatch, readBatch } from './batch-writer.js'
-import type { BatchRecord } from './batch-writer.js'
-import { CowTree } from './cow-tree.js'
-import type { TreeView, Visit } from './cow-tree.js'
+import { isBatch, readBatch, type BatchRecord } from './batch-writer.js'
+import { CowTree, type TreeView, type Visit } from './cow-tree.js'
 import { MemIngestFiles } from './mem-ingest-files.js'
 import { MemStagedRows } from './mem-staging.js'
-import { MemVersions, without } from './mem-versions.js'
-import type { VersionRules } from './mem-versions.js'
-import { MemReader, readOne } from './mem-reader.js'
-import type { ReadPort } from './mem-reader.js'
+import { MemVersions, without, type VersionRules } from './mem-versions.js'
+import { MemReader, readOne, type ReadPort } from './mem-reader.js'
 
 export interface MemEngineOptions {
   /** Runs `run` in a later event-loop iteration. Each call delivers one completion, in submit order whatever the order of the runs. */

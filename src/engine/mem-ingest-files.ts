@@ -1,13 +1,10 @@
 import { compareBytes, concatBytes, copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import { readTs, tsBytes, tsZero } from '../common/keys/ts-codec.js'
 import { readU32, writeU32 } from '../common/encoding/u32.js'
-import { BatchOp, Cf } from './api.js'
-import type { FileDone, IngestFiles, StagedFile, StagedFileWriter } from './api.js'
-import { BatchWriter, isBatch, readBatch } from './batch-writer.js'
-import type { BatchRecord } from './batch-writer.js'
+import { BatchOp, Cf, type FileDone, type IngestFiles, type StagedFile, type StagedFileWriter } from './api.js'
+import { BatchWriter, isBatch, readBatch, type BatchRecord } from './batch-writer.js'
 
 export interface IngestFilesPort {
   /** Runs `run` in a later event-loop iteration, unless the engine has crashed or closed. */

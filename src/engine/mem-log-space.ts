@@ -1,7 +1,6 @@
 import type { RegionId } from '../common/ids.js'
 import type { LogSpace } from './api.js'
-import type { LogOp } from './log-records.js'
-import { encodedEntryBytes, recordBytes } from './log-records.js'
+import { type LogOp, encodedEntryBytes, recordBytes } from './log-records.js'
 
 /** The size and segment of a live record. */
 interface LiveRecord {

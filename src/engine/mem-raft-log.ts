@@ -1,7 +1,6 @@
 import { assert } from '../common/assert.js'
 import { StorageError } from '../common/errors.js'
-import { logIndex } from '../common/ids.js'
-import type { LogIndex, RegionId, Term } from '../common/ids.js'
+import { logIndex, type LogIndex, type RegionId, type Term } from '../common/ids.js'
 import { ok } from '../common/result.js'
 import type { Entry } from '../raft/types.js'
 import type { LogBatch, LogSpace, LogStateKind, RaftLog, ReadDone, RegionLog } from './api.js'

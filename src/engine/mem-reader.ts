@@ -2,9 +2,19 @@ import { assert } from '../common/assert.js'
 import { copyBytes, emptyBytes } from '../common/encoding/bytes.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
-import { wholeValue } from './api.js'
+import {
+  wholeValue,
+  type Cf,
+  type EngineSnapshot,
+  type Hot,
+  type PendingRead,
+  type ReadDone,
+  type Row,
+  type ScanOptions,
+  type ScanPage,
+  type ValuesPage,
+} from './api.js'
 import { Page } from './pages.js'
-import type { Cf, EngineSnapshot, Hot, PendingRead, ReadDone, Row, ScanOptions, ScanPage, ValuesPage } from './api.js'
 import type { TreeView } from './cow-tree.js'
 
 export interface ReadPort {

@@ -1,10 +1,8 @@
 import { compareBytes, copyBytes } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
-import { BatchOp, Cf } from './api.js'
-import type { StagedRows, StageDone } from './api.js'
-import { isBatch, readBatch } from './batch-writer.js'
-import type { BatchRecord } from './batch-writer.js'
+import { BatchOp, Cf, type StagedRows, type StageDone } from './api.js'
+import { isBatch, readBatch, type BatchRecord } from './batch-writer.js'
 
 export interface StagingPort {
   /** Runs `run` in a later event-loop iteration, unless the engine has crashed or closed. */

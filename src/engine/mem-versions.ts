@@ -2,8 +2,7 @@ import type { Ts } from '../common/ids.js'
 import { compareBytes, emptyBytes } from '../common/encoding/bytes.js'
 import { tsBytes, tsZero } from '../common/keys/ts-codec.js'
 import type { Row } from './api.js'
-import { CowTree } from './cow-tree.js'
-import type { TreeView } from './cow-tree.js'
+import { CowTree, type TreeView } from './cow-tree.js'
 
 /** The GC rules (mvcc/gc.ts) for the in-memory engine. The native engine has them built in. */
 export interface VersionRules {

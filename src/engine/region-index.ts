@@ -3,8 +3,7 @@ import { copyBytes } from '../common/encoding/bytes.js'
 import type { LogIndex, RegionId, Term } from '../common/ids.js'
 import type { Entry, HardState } from '../raft/types.js'
 import type { LogStateKind, RegionLog } from './api.js'
-import type { LogOp } from './log-records.js'
-import type { RegionDump } from './log-records.js'
+import type { LogOp, RegionDump } from './log-records.js'
 
 interface TermRun {
   readonly index: number

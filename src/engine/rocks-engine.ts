@@ -1,46 +1,44 @@
 import { assert } from '../common/assert.js'
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { physicalOf, type Ts } from '../common/ids.js'
 import { tsBytes, tsZero, writeTs } from '../common/keys/ts-codec.js'
-import { knobValues } from '../common/knobs.js'
-import type { Knobs } from '../common/knobs.js'
+import { knobValues, type Knobs } from '../common/knobs.js'
 import { StorageError } from '../common/errors.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
-import { Cf, cfNames, wholeValue } from './api.js'
-import type {
-  Engine,
-  EngineCalls,
-  EngineDamage,
-  EngineSnapshot,
-  EngineStats,
-  ExpiryEstimate,
-  FamilyRange,
-  HiddenSize,
-  Hot,
-  LookupAllowance,
-  PendingRead,
-  RangeSize,
-  ReadDone,
-  RecordReader,
-  ScanOptions,
-  ScanPage,
-  SharedSnapshot,
-  StagedRows,
-  StageDone,
-  TableReads,
-  ValuesPage,
+import {
+  Cf,
+  cfNames,
+  wholeValue,
+  type Engine,
+  type EngineCalls,
+  type EngineDamage,
+  type EngineSnapshot,
+  type EngineStats,
+  type ExpiryEstimate,
+  type FamilyRange,
+  type HiddenSize,
+  type Hot,
+  type LookupAllowance,
+  type PendingRead,
+  type RangeSize,
+  type ReadDone,
+  type RecordReader,
+  type ScanOptions,
+  type ScanPage,
+  type SharedSnapshot,
+  type StagedRows,
+  type StageDone,
+  type TableReads,
+  type ValuesPage,
 } from './api.js'
 import { DiskProbe } from './disk-probe.js'
-import { allCaches, engineKnobs } from './engine-knobs.js'
-import type { EngineCaches } from './engine-knobs.js'
+import { allCaches, engineKnobs, type EngineCaches } from './engine-knobs.js'
 import type { KeyRing } from './key-ring.js'
 import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
 import { RocksStaging } from './rocks-staging.js'
 import { RocksUpkeep } from './rocks-upkeep.js'
-import { baseLevelBytesMin, baseLevelBytesWithin, compressions } from './table-layout.js'
-import type { LastLevelCompression } from './table-layout.js'
+import { baseLevelBytesMin, baseLevelBytesWithin, compressions, type LastLevelCompression } from './table-layout.js'
 import { realTime } from '../common/real-time.js'
 
 export interface RocksEngineOptions {

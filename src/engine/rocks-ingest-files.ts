@@ -111,7 +111,8 @@ export class RocksIngestFiles implements IngestFiles {
     const stem = join(this.#folder, String(++this.#lastFile))
     const threads = Thread.writers[priority]
     const thread = threads[this.#lastFile % threads.length]!
-    const [scratchPath, valuesScratchPath] = [`${stem}.download`, `${stem}.values.download`]
+    const scratchPath = `${stem}.download`
+    const valuesScratchPath = `${stem}.values.download`
     const run = (kind: number, fields: readonly Uint8Array[], done: FileDone<Uint8Array[]>): void => {
       this.#run(thread, kind, [utf8(stem), ...fields], done)
     }
@@ -259,7 +260,8 @@ export class RocksIngestFiles implements IngestFiles {
   check(...[files, done]: Parameters<IngestFiles['check']>): void {
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0)
     const parts = (files as readonly DiskFile[]).flatMap(file => file.parts.map(part => ({ file, part })))
-    let [started, pending] = [0, 0]
+    let started = 0
+    let pending = 0
     let failure: IngestFailure | undefined
     const next = (): void => {
       const { file, part } = parts[started++]!
@@ -313,7 +315,8 @@ export class RocksIngestFiles implements IngestFiles {
 
   #onDone(results: readonly (number | Error | Uint8Array[])[]): void {
     for (let at = 0; at < results.length; at += 2) {
-      const [job, result] = [results[at] as number, results[at + 1]]
+      const job = results[at] as number
+      const result = results[at + 1]
       const done = this.#waiting.get(job)
       this.#waiting.delete(job)
       done?.(Array.isArray(result) ? ok(result) : err(storageError(result) as StorageError))

@@ -4,10 +4,18 @@ import { ByteSlab } from '../common/encoding/byte-slab.js'
 import { StorageError } from '../common/errors.js'
 import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
-import { Cf, wholeValue } from './api.js'
-import type { Hot, PendingRead, ReadDone, RecordReader, ScanOptions, ScanPage, ValuesPage } from './api.js'
-import { addon, arenaFor, storageError } from './native.js'
-import type { ReadField } from './native.js'
+import {
+  Cf,
+  wholeValue,
+  type Hot,
+  type PendingRead,
+  type ReadDone,
+  type RecordReader,
+  type ScanOptions,
+  type ScanPage,
+  type ValuesPage,
+} from './api.js'
+import { addon, arenaFor, storageError, type ReadField } from './native.js'
 import { copyOut, decodePage, decodeValues } from './pages.js'
 
 const scanReverse = 1

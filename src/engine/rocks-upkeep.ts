@@ -1,8 +1,15 @@
 import { emptyBytes } from '../common/encoding/bytes.js'
 import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err, ok } from '../common/result.js'
-import { Cf } from './api.js'
-import type { FamilyRange, HiddenSize, LookupAllowance, RangeSize, ReadDone, UpkeepReader } from './api.js'
+import {
+  Cf,
+  type FamilyRange,
+  type HiddenSize,
+  type LookupAllowance,
+  type RangeSize,
+  type ReadDone,
+  type UpkeepReader,
+} from './api.js'
 import { decodeValues } from './pages.js'
 import type { RocksReads, UpkeepRead } from './rocks-reads.js'
 

@@ -107,7 +107,8 @@ export class FileSetBuilder {
       digests: [0, 2, 4, 6, 8].map(at => ({ keys: numberAt(digests, at), sum: numberAt(digests, at + 1) })),
       files: (['default', 'write', 'deletes'] as const)
         .map((part, at) => {
-          const [counts, bytes] = [rest[2 * at]!, rest[2 * at + 1]!]
+          const counts = rest[2 * at]!
+          const bytes = rest[2 * at + 1]!
           const firstKey = part === 'deletes' ? firstDelete! : firstPut!
           return {
             part,

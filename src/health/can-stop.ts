@@ -6,8 +6,7 @@
  */
 import type { Connection } from '../client/connect/connection.js'
 import { noStoreText } from '../common/error-text.js'
-import { obstaclesOf } from '../common/obstacles.js'
-import type { Obstacle } from '../common/obstacles.js'
+import { obstaclesOf, type Obstacle } from '../common/obstacles.js'
 import { hasImpact, isKnownKind } from '../meta/problems.js'
 import { PdUnavailableError } from '../pd/api.js'
 import { Nodes, noNodeText } from '../pd/core/stores/nodes.js'

@@ -8,20 +8,20 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import pMap from 'p-map'
 import type { Connection } from '../client/connect/connection.js'
-import { haveMajority, votes } from '../common/cluster/region.js'
-import type { PeerRef, Region } from '../common/cluster/region.js'
+import { haveMajority, votes, type PeerRef, type Region } from '../common/cluster/region.js'
 import { listText } from '../common/error-text.js'
 import type { Problem } from '../meta/problems.js'
 import type { PdClient } from '../pd/api.js'
 import type { PeerInfo, StoreMeta } from '../wire/messages.js'
-import { leadersOf, regionsMax, Sampler } from './lagging-replicas.js'
-import type { Sample } from './lagging-replicas.js'
+import { leadersOf, regionsMax, Sampler, type Sample } from './lagging-replicas.js'
 
 /** Above the replicas of a full store, so that its list is cut only far beyond that. */
 export const suspectsMax = 32_768
-const [pollsMax, pollMs] = [5, 200]
+const pollsMax = 5
+const pollMs = 200
 /** PD is asked about at most this many regions whose leader was not found. */
-const [lookupsMax, lookupsAtOnce] = [256, 16]
+const lookupsMax = 256
+const lookupsAtOnce = 16
 
 interface Stop {
   readonly stopping: readonly number[]

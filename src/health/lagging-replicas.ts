@@ -30,7 +30,8 @@ const requestMsMax = 5_000
 const requestsAtOnce = 16
 /** The most regions that one request names. A store's list of suspects is cut only above that. */
 export const regionsMax = 4_096
-const [pollsMax, pollMs] = [6, 500]
+const pollsMax = 6
+const pollMs = 500
 
 const lastIndexOf = (sample: Sample, storeId: number, regionId: number): number =>
   sample.get(storeId)?.get(regionId)?.lastIndex ?? 0

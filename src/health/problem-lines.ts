@@ -1,7 +1,6 @@
 /** The lines in which `karst ctl status` prints problems. One stopped store affects many regions, and gets one line for them. */
 import { listText } from '../common/error-text.js'
-import { problemRowOf } from '../meta/problems.js'
-import type { Problem, ProblemKind, RegionTotal } from '../meta/problems.js'
+import { problemRowOf, type Problem, type ProblemKind, type RegionTotal } from '../meta/problems.js'
 import type { ClusterHealth } from '../wire/messages.js'
 
 export interface ListedProblems {
@@ -55,7 +54,8 @@ export function problemLines(
     return total === undefined || health === null || listed === 0 ? 0 : Math.max(0, health[total] - listed)
   }
   const lines = [...groups.values()].map(({ kind, store, first, subjects }) => {
-    const [grouping, isPartial] = [groupings[kind], unlisted(kind) > 0]
+    const grouping = groupings[kind]
+    const isPartial = unlisted(kind) > 0
     if (grouping === undefined || (subjects.length === 1 && !isPartial)) return first
     const all = isPartial && kind === down ? stoppedRegions.get(Number(store)) : undefined
     const count = all ?? `${isPartial ? 'at least ' : ''}${subjects.length}`

@@ -1,6 +1,5 @@
 import type { Connection } from '../client/connect/connection.js'
-import { attemptOf, storeRef } from '../transport/api.js'
-import type { CallFailure } from '../transport/api.js'
+import { attemptOf, storeRef, type CallFailure } from '../transport/api.js'
 import type { StoreMeta } from '../wire/messages.js'
 
 const requestMsMax = 1_500

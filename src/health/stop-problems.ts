@@ -2,8 +2,7 @@
  * Which of PD's problems hold up a stop. A restart is often the cure, so a problem holds one up only if the stop would make it worse.
  * Quorums are counted elsewhere. That leaves what such a count cannot see, such as a store that responds but cannot commit.
  */
-import { hasImpact, isAboutStores, problemRowOf } from '../meta/problems.js'
-import type { Problem } from '../meta/problems.js'
+import { hasImpact, isAboutStores, problemRowOf, type Problem } from '../meta/problems.js'
 
 export interface Stopped {
   readonly storeIds: readonly number[]

@@ -4,8 +4,7 @@ import { ok } from '../common/result.js'
 import type { RpcChannel, RpcHandler } from '../transport/api.js'
 import type { Responses } from '../wire/messages.js'
 import { trusts } from './http-trust.js'
-import { bytesPage } from './status-http.js'
-import type { StatusPage, StatusPages, StatusRequest } from './status-http.js'
+import { bytesPage, type StatusPage, type StatusPages, type StatusRequest } from './status-http.js'
 
 const unavailable = (error: string): StatusPage => ({ kind: 'json', code: 503, body: { code: 'Unavailable', error } })
 

@@ -1,5 +1,10 @@
-import { createServer } from 'node:http'
-import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+} from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import { quotaOf } from '../common/flow/quota.js'
@@ -11,14 +16,11 @@ import { hostList } from '../runtime/network/host-list.js'
 import { isLoopback, portOf } from '../runtime/network/advertise.js'
 import { isCode } from '../runtime/files/files.js'
 import { HttpConnections, httpHolderOf } from './http-connections.js'
-import { isCalledLoopback, isCrossSite, trustOf } from './http-trust.js'
-import type { Trust } from './http-trust.js'
-import { isForAnyHost, pageHandlerOf, pageRoutes, routesAt } from './routes.js'
+import { isCalledLoopback, isCrossSite, trustOf, type Trust } from './http-trust.js'
+import { isForAnyHost, pageHandlerOf, pageRoutes, routesAt, type PagesWith } from './routes.js'
 import { routeDenial } from './tenant-routes.js'
-import type { PagesWith } from './routes.js'
 import { toJson } from './json.js'
-import { metricsContentType } from '../metrics/metrics.js'
-import type { NodeMetrics } from '../metrics/metrics.js'
+import { metricsContentType, type NodeMetrics } from '../metrics/metrics.js'
 import { httpConnectionsMax, openFilesMax } from '../runtime/process/open-files.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 

@@ -122,7 +122,8 @@ function writeMessage(writer: BackwardWriter, fields: readonly Field[], message:
       writeValue(writer, field, value)
       continue
     }
-    const [items, end] = [value as readonly unknown[], writer.at]
+    const items = value as readonly unknown[]
+    const end = writer.at
     for (let at = items.length - 1; at >= 0; at--) writeValue(writer, field, items[at])
     if (field.isPacked) writer.wrap(field.id, end)
   }

@@ -26,7 +26,8 @@ export function readUint64(reader: {
   pos: number
 }): bigint | undefined {
   const { buf, len } = reader
-  let [low, high] = [0, 0]
+  let low = 0
+  let high = 0
   for (let at = reader.pos, shift = 0; at < len && shift < 64; shift += 7) {
     const byte = buf[at++]!
     if (shift < 32) low |= (byte & 0x7f) << shift
@@ -155,7 +156,8 @@ export function methodsOf(service: string): readonly Method[] {
         : responseStream === true
           ? 'serverStream'
           : 'unary'
-    const [request, response] = [codec(resolvedRequestType!), codec(resolvedResponseType!)]
+    const request = codec(resolvedRequestType!)
+    const response = codec(resolvedResponseType!)
     return {
       name,
       path: `/${service}/${name}`,

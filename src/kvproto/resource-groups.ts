@@ -1,7 +1,6 @@
 /** How TiDB's resource groups are stored in the etcd store: as protobuf, under the keys that its controller watches. */
 import { defaultGroupName, groupPriority } from '../meta/resource-control.js'
-import { GroupMode } from './generated/resource_manager.js'
-import type { ResourceGroup } from './generated/resource_manager.js'
+import { GroupMode, type ResourceGroup } from './generated/resource_manager.js'
 import { unlimited } from './group-settings.js'
 import { codecOf } from './proto-codec.js'
 

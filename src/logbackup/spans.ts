@@ -1,8 +1,7 @@
 /** Ranges of engine keys with a checkpoint each. An empty end is unbounded. All functions are pure. */
 import { compareBytes, emptyBytes, equalBytes } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { containsKey, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
+import { type KeyRange, containsKey, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
 import { tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { CheckpointSpan } from '../wire/log-backup-messages.js'
 
@@ -25,7 +24,8 @@ function covers(sorted: readonly CheckpointSpan[], range: KeyRange, ts: Ts): boo
 export function coveredTs(spans: readonly CheckpointSpan[], range: KeyRange): Ts {
   const sorted = spans.filter(span => overlaps(span, range)).sort(byStart)
   const candidates = [...new Set(sorted.map(({ ts }) => ts))].sort((left, right) => (left < right ? -1 : 1))
-  let [low, high] = [0, candidates.length]
+  let low = 0
+  let high = candidates.length
   while (low < high) {
     const middle = (low + high) >>> 1
     if (covers(sorted, range, candidates[middle]!)) low = middle + 1

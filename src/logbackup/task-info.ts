@@ -1,20 +1,17 @@
 /** A task's definition and its errors, as BR keeps them in etcd. */
 import { fromHex, toHex } from '../common/encoding/bytes.js'
-import { ExternalStorageError } from '../meta/files/external-storage.js'
-import type { StorageLocation } from '../meta/files/external-storage.js'
+import { ExternalStorageError, type StorageLocation } from '../meta/files/external-storage.js'
 import type { Ts } from '../common/ids.js'
 import { locationOf } from '../kvproto/backup/locations.js'
-import { writingKeysOf } from '../kvproto/backup/log-keys.js'
-import type { WritingKeys } from '../kvproto/backup/log-keys.js'
-import { CompressionType } from '../kvproto/generated/backup.js'
-import type {
-  StorageBackend,
-  StreamBackupError,
-  StreamBackupTaskInfo,
-  StreamBackupTaskSecurityConfig,
+import { writingKeysOf, type WritingKeys } from '../kvproto/backup/log-keys.js'
+import {
+  CompressionType,
+  type StorageBackend,
+  type StreamBackupError,
+  type StreamBackupTaskInfo,
+  type StreamBackupTaskSecurityConfig,
 } from '../kvproto/generated/backup.js'
-import { codecOf } from '../kvproto/proto-codec.js'
-import type { Sent } from '../kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../kvproto/proto-codec.js'
 import { continuousTaskName } from './etcd-keys.js'
 import { isLogFolder } from './format/continuous.js'
 

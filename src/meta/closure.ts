@@ -6,10 +6,8 @@
  */
 import { compareBytes, fromHex, toHex, utf8 } from '../common/encoding/bytes.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
-import { isBeforeEnd } from '../common/keys/key-range.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { parseRestoreRecord } from './files/restore-record.js'
-import type { ClosedRanges, RestoreRecord } from './files/restore-record.js'
+import { isBeforeEnd, type KeyRange } from '../common/keys/key-range.js'
+import { parseRestoreRecord, type ClosedRanges, type RestoreRecord } from './files/restore-record.js'
 import { keyspaceIdOf } from './keyspaces.js'
 import type { Registry, RegistryChange, RegistrySource } from './registry.js'
 

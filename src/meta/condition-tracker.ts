@@ -1,6 +1,5 @@
 import type { LogFields } from '../common/env.js'
-import { byRank, conditionDetailLengthMax, conditionTable } from './conditions.js'
-import type { Condition, ConditionKind } from './conditions.js'
+import { byRank, conditionDetailLengthMax, conditionTable, type Condition, type ConditionKind } from './conditions.js'
 
 /** What a detector sees at one poll. */
 export interface Sign extends Condition {

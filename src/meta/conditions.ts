@@ -13,8 +13,7 @@
  *
  * A new condition needs a detector, a row here, and a row in test/pd/conditions.test.ts.
  */
-import { problemRowOf } from './problems.js'
-import type { ProblemKind } from './problems.js'
+import { problemRowOf, type ProblemKind } from './problems.js'
 
 /** What a store reports to other stores, from best to worst. The numbers are part of the protocol between stores. */
 export const DiskState = {

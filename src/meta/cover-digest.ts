@@ -6,8 +6,7 @@
  * not hold: ranges that overlap may cover the span and still give another digest.
  */
 import { concatBytes } from '../common/encoding/bytes.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
+import { type KeyRange, intersection, isBeforeEnd, overlaps } from '../common/keys/key-range.js'
 
 const digestBytes = 16
 
@@ -19,7 +18,8 @@ export const keysOf = (ranges: readonly KeyRange[]): Uint8Array[] => ranges.flat
 
 /** The indexes of the spans that share a key with the range. @param spans  ascending and disjoint */
 export function spansAt(spans: readonly KeyRange[], range: KeyRange): number[] {
-  let [first, behind] = [0, spans.length]
+  let first = 0
+  let behind = spans.length
   while (first < behind) {
     const middle = (first + behind) >>> 1
     if (isBeforeEnd(range.start, spans[middle]!.end)) behind = middle

@@ -1,6 +1,5 @@
 /** Grants: the registry's table `grants`. A key is a keyspace's number, a space and a certificate's name. The value is the access. */
-import { Tenant } from '../common/tenant.js'
-import type { GrantAccess } from '../common/tenant.js'
+import { Tenant, type GrantAccess } from '../common/tenant.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 export interface Grant {
@@ -84,7 +83,8 @@ export const noGrants = new Grants(new Map())
 const indexes = new WeakMap<Registry, { readonly index: Grants; readonly revision: number }>()
 
 export function grantsOf(registry: Registry): Grants {
-  const [known, revision] = [indexes.get(registry), registry.revisionOf('grants')]
+  const known = indexes.get(registry)
+  const revision = registry.revisionOf('grants')
   if (known?.revision === revision) return known.index
   const index = new Grants(registry.table('grants'))
   indexes.set(registry, { index, revision })

@@ -5,8 +5,7 @@
  * guarding does not follow the grants. A keyspace gets an empty entry first. Once every store has that, the entry gets a timestamp, and
  * tenants may write only transactions that began after it. The entry outlasts the grants, because a transaction may too.
  */
-import { ts } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { ts, type Ts } from '../common/ids.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 /** @param sinceTs  undefined while not every store is known to guard the keyspace */

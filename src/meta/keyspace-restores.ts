@@ -9,10 +9,8 @@ import type { Ts } from '../common/ids.js'
 import { shellWord } from '../common/shell.js'
 import { grantChange, grantsOf } from './grants.js'
 import { historyStartOf } from './histories.js'
-import { keyspaceChange, keyspacesOf } from './keyspaces.js'
-import type { Keyspace } from './keyspaces.js'
-import { Registry } from './registry.js'
-import type { RegistryChange } from './registry.js'
+import { keyspaceChange, keyspacesOf, type Keyspace } from './keyspaces.js'
+import { Registry, type RegistryChange } from './registry.js'
 
 /** `copy`: under a new name. `replace`: in place of the keyspace that has the name. `fill`: that keyspace is absent or has no rows. */
 export const restoreModes = ['copy', 'replace', 'fill'] as const
@@ -126,7 +124,8 @@ export function parseKeyspaceRestore(id: number, text: string): KeyspaceRestore 
 const indexes = new WeakMap<Registry, { readonly all: readonly KeyspaceRestore[]; readonly at: number }>()
 
 function restoresOf(registry: Registry): readonly KeyspaceRestore[] {
-  const [known, at] = [indexes.get(registry), registry.revisionOf('restores')]
+  const known = indexes.get(registry)
+  const at = registry.revisionOf('restores')
   if (known?.at === at) return known.all
   const all = [...registry.table('restores')].flatMap(([key, text]) => parseKeyspaceRestore(Number(key), text) ?? [])
   indexes.set(registry, { all, at })

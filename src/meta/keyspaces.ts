@@ -2,8 +2,7 @@
 import { compareBytes, prefixEnd } from '../common/encoding/bytes.js'
 import { isObject, parseJson } from '../common/encoding/json.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { isBeforeEnd } from '../common/keys/key-range.js'
+import { type KeyRange, isBeforeEnd } from '../common/keys/key-range.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 /** PD's four states, in the order of their numbers in its protocol, and `removed`: the data is gone, and the name is free again. */
@@ -37,7 +36,8 @@ export const keyspaceIdMax = 0xff_fffd
 export const noKeyspaceText = (name: string): string =>
   `keyspace does not exist: ${JSON.stringify(name.substring(0, 80))}`
 
-const [rawMode, txnMode] = [0x72, 0x78]
+const rawMode = 0x72
+const txnMode = 0x78
 
 function rangeOf(mode: number, id: number): KeyRange {
   const prefix = Uint8Array.of(mode, id >>> 16, id >>> 8, id)
@@ -128,7 +128,8 @@ export class Keyspaces {
   }
 
   put(key: string, value: string | undefined): void {
-    const [before, after] = [this.#byId.get(Number(key)), keyspaceOfEntry(key, value)]
+    const before = this.#byId.get(Number(key))
+    const after = keyspaceOfEntry(key, value)
     if (after === undefined && (value !== undefined || before === defaultKeyspace)) return
     this.#sorted = undefined
     if (before !== undefined && this.#byName.get(before.name) === before) this.#byName.delete(before.name)

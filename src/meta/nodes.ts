@@ -1,7 +1,6 @@
 /** Nodes: the hosts that stores run on. A node is the unit of failure and of capacity (docs/design/pd.md). */
 import type { StoreId } from '../common/ids.js'
-import { labelOf, placeOf } from './labels.js'
-import type { Labels } from './labels.js'
+import { labelOf, placeOf, type Labels } from './labels.js'
 
 /** Reserved labels that a store of `karst node` sets: its node's id, and a name that all stores on its file system share. */
 export const nodeLabel = 'karst-node'
@@ -111,7 +110,8 @@ function splitByParents<Store extends Labelled>(stores: readonly Store[], hostPa
   const places = groupBy(stores, ({ labels }) => JSON.stringify(hostParents.map(name => placeOf(labels, name))))
   const agree = ([left]: readonly Store[], [right]: readonly Store[]): boolean =>
     hostParents.every(name => {
-      const [one, other] = [placeOf(left!.labels, name), placeOf(right!.labels, name)]
+      const one = placeOf(left!.labels, name)
+      const other = placeOf(right!.labels, name)
       return one === '' || other === '' || one === other
     })
   const matchesOf = new Map(places.map(place => [place, places.filter(other => agree(place, other))]))

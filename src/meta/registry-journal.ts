@@ -6,8 +6,7 @@
  */
 import type { Ts } from '../common/ids.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
-import { registryTables } from './registry.js'
-import type { Registry, RegistryChange, RegistryTable } from './registry.js'
+import { registryTables, type Registry, type RegistryChange, type RegistryTable } from './registry.js'
 
 export interface RegistryStep {
   /** Timestamps are decimal. */

@@ -60,7 +60,8 @@ export function writeChanges(writer: ByteWriter, changes: readonly RegistryChang
 export function readChanges(reader: ByteReader): RegistryChange[] {
   const changes: RegistryChange[] = []
   for (let left = reader.uint(); left > 0; left--) {
-    const [table, key] = [reader.text() as RegistryTable, reader.text()]
+    const table = reader.text() as RegistryTable
+    const key = reader.text()
     changes.push({ table, key, value: reader.u8() === 0 ? undefined : reader.text() })
   }
   return changes

@@ -2,8 +2,7 @@
  * What a store needs to know about TiDB's resource groups. PD sends it in each heartbeat response. A group's priority is not part of it,
  * because TiDB sends that with every request.
  */
-import { backgroundClaim } from '../common/flow/claim.js'
-import type { Claim, Urgency } from '../common/flow/claim.js'
+import { backgroundClaim, type Claim, type Urgency } from '../common/flow/claim.js'
 import type { ReadHints, WaitingRequest } from '../common/flow/waiting-request.js'
 
 export interface BackgroundJobs {

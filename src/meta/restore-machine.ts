@@ -14,21 +14,32 @@
  */
 import { assert } from '../common/assert.js'
 import type { ServerError } from '../common/errors.js'
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { physicalOf, type Ts } from '../common/ids.js'
+import { err, ok, type Result } from '../common/result.js'
 import { closureChanges } from './closure.js'
-import { parseRestoreRecord, restoreLost, runNumberOf } from './files/restore-record.js'
-import type { PointRecord, RestoreRecord } from './files/restore-record.js'
+import {
+  parseRestoreRecord,
+  restoreLost,
+  runNumberOf,
+  type PointRecord,
+  type RestoreRecord,
+} from './files/restore-record.js'
 import { grantChange, grantedNames, grantsOf } from './grants.js'
 import { guardChange } from './guards.js'
 import { historyChange, unknownPointTs } from './histories.js'
-import { finishedOf, incarnationOf, movedGrants, originOf, pointOf } from './keyspace-restores.js'
-import { restoreChange, sideName, unfinishedOf, unfinishedRestores } from './keyspace-restores.js'
-import type { UnfinishedRestore } from './keyspace-restores.js'
-import { keyspaceChange, keyspacesOf } from './keyspaces.js'
-import type { Keyspace } from './keyspaces.js'
+import {
+  finishedOf,
+  incarnationOf,
+  movedGrants,
+  originOf,
+  pointOf,
+  restoreChange,
+  sideName,
+  unfinishedOf,
+  unfinishedRestores,
+  type UnfinishedRestore,
+} from './keyspace-restores.js'
+import { keyspaceChange, keyspacesOf, type Keyspace } from './keyspaces.js'
 import type { Registry, RegistryChange } from './registry.js'
 
 export type Planned = Result<readonly RegistryChange[], ServerError>

@@ -3,8 +3,7 @@
  * restart nobody else has one either. But if the cluster was started from a copy of its folders, the original ran on in that time, and
  * a position in the gap belongs to the history that was abandoned. All functions are pure.
  */
-import { physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { physicalOf, type Ts } from '../common/ids.js'
 import type { HistoryStart } from './histories.js'
 
 /** The physical parts from `fromMs` up to, but excluding, `toMs`. */

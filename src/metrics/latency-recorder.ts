@@ -3,20 +3,17 @@ import type { Clock, Env } from '../common/env.js'
 import { mergeMetrics } from '../common/metrics/merge-metrics.js'
 import { Histogram } from '../common/metrics/histogram.js'
 import type { StoreId } from '../common/ids.js'
-import { Stage, stageNames } from '../common/metrics/request-trace.js'
-import type { RequestTrace, Waterfall } from '../common/metrics/request-trace.js'
+import { Stage, stageNames, type RequestTrace, type Waterfall } from '../common/metrics/request-trace.js'
 import { ok } from '../common/result.js'
 import type { DiskTimes } from '../store/api.js'
 import type { RpcHandler, RpcHandlerContext } from '../transport/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../wire/messages.js'
-import { slowRequestsMax, worstOf } from '../wire/latency-messages.js'
-import type { StoreVitals } from '../wire/latency-messages.js'
+import { slowRequestsMax, worstOf, type StoreVitals } from '../wire/latency-messages.js'
 import { rowOf } from '../wire/requests.js'
 import { firstKeyOf } from './first-key.js'
 import { RequestGroup } from './request-group.js'
 import { keyErrorOf, RequestTimings } from './request-timings.js'
-import { SlowLog } from './slow-log.js'
-import type { SlowLogSettings } from './slow-log.js'
+import { SlowLog, type SlowLogSettings } from './slow-log.js'
 
 /** The minimum interval between log lines. */
 const lineMsMin = { requests: 1_000, appends: 10_000 }
@@ -118,7 +115,8 @@ export class LatencyRecorder implements DiskTimes {
 
   /** The mean wait for the event loop of the requests since the last call; undefined if none was timed. */
   takeQueueMs(): number | undefined {
-    const [before, now] = [this.#queued, this.#stages[Stage.queue]!.read()]
+    const before = this.#queued
+    const now = this.#stages[Stage.queue]!.read()
     this.#queued = now
     return now.count === before.count ? undefined : (now.sumMs - before.sumMs) / (now.count - before.count)
   }

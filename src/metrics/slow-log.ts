@@ -1,7 +1,6 @@
 import { copyBytes, emptyBytes, toHex } from '../common/encoding/bytes.js'
 import type { Env } from '../common/env.js'
-import { slowKeptMs, slowRequestsMax } from '../wire/latency-messages.js'
-import type { SlowRequest } from '../wire/latency-messages.js'
+import { slowKeptMs, slowRequestsMax, type SlowRequest } from '../wire/latency-messages.js'
 
 export interface SlowLogSettings {
   readonly thresholdMs: number

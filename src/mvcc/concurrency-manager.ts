@@ -4,8 +4,7 @@ import type { Ts } from '../common/ids.js'
 import type { KeyError } from '../common/keys/key-error.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
 import { tsMax, tsNext, tsZero } from '../common/keys/ts-codec.js'
-import { lockInfo } from './lock.js'
-import type { Lock } from './lock.js'
+import { lockInfo, type Lock } from './lock.js'
 import type { Reader } from './visibility.js'
 
 /** A prewritten lock that readers must see before it is written to the engine. */

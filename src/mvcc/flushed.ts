@@ -3,8 +3,7 @@ import type { Ts } from '../common/ids.js'
 import { limits } from '../common/flow/limits.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { knob } from '../common/knobs.js'
-import { Cf } from '../engine/api.js'
-import type { Row } from '../engine/api.js'
+import { Cf, type Row } from '../engine/api.js'
 import { versionKey } from './keys.js'
 import { decodeLock, LockType } from './lock.js'
 import { missingValue } from './reader.js'
@@ -30,7 +29,8 @@ export function readFlushed(
   keysMax = flushedKeys.usual,
 ): FlushedRows {
   const rows: Row[] = []
-  let [keysRead, bytes] = [0, 0]
+  let keysRead = 0
+  let bytes = 0
   for (; keysRead < Math.min(keys.length, keysMax); keysRead++) {
     const key = keys[keysRead]!
     const value = flushedValue(source, key, startTs)

@@ -1,7 +1,6 @@
 import type { Ts } from '../common/ids.js'
 import { readTs, tsBytes, tsZero } from '../common/keys/ts-codec.js'
-import { Cf } from '../engine/api.js'
-import type { Row } from '../engine/api.js'
+import { Cf, type Row } from '../engine/api.js'
 import { afterVersions, engineKeyOfVersion, versionKey, versionKeyOfBytes } from './keys.js'
 import {
   checkWrite,

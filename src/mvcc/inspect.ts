@@ -1,15 +1,12 @@
 import type { Ts } from '../common/ids.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
 import { readTs, tsBytes, tsMax } from '../common/keys/ts-codec.js'
-import { Cf } from '../engine/api.js'
-import type { Row } from '../engine/api.js'
+import { Cf, type Row } from '../engine/api.js'
 import { afterVersions, versionKey } from './keys.js'
-import { decodeLock } from './lock.js'
-import type { Lock } from './lock.js'
+import { decodeLock, type Lock } from './lock.js'
 import type { RecordSource } from './source.js'
 import { bytesText, describeLock, describeWrite, tsText } from './text.js'
-import { decodeWrite } from './write.js'
-import type { Write } from './write.js'
+import { decodeWrite, type Write } from './write.js'
 
 /** All records of one key, newest first, for `ctl mvcc` and TiKV's MvccGetByKey. */
 export interface KeyInspection {

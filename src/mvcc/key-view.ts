@@ -1,14 +1,11 @@
 import type { Ts } from '../common/ids.js'
 import { readTs, tsMax, tsZero } from '../common/keys/ts-codec.js'
 import type { Row } from '../engine/api.js'
-import { changeAt, noChange } from './last-change.js'
-import type { LastChange } from './last-change.js'
-import { decodeLock } from './lock.js'
-import type { Lock } from './lock.js'
+import { changeAt, noChange, type LastChange } from './last-change.js'
+import { decodeLock, type Lock } from './lock.js'
 import type { KeyMemory, KeyRead, KeyVersions } from './prefetch.js'
 import { missingValue } from './reader.js'
-import { decodeWrite, isBehindFence, isData, WriteType } from './write.js'
-import type { Write } from './write.js'
+import { decodeWrite, isBehindFence, isData, WriteType, type Write } from './write.js'
 
 export interface Version {
   readonly commitTs: Ts

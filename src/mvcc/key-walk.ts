@@ -1,7 +1,6 @@
 import { compareBytes } from '../common/encoding/bytes.js'
 import { isBeforeEnd } from '../common/keys/key-range.js'
-import { Cf, wholeValue } from '../engine/api.js'
-import type { Row } from '../engine/api.js'
+import { Cf, wholeValue, type Row } from '../engine/api.js'
 import { afterVersions, engineKeyOfVersion } from './keys.js'
 import type { RecordSource } from './source.js'
 

@@ -1,5 +1,4 @@
-import { ts } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { ts, type Ts } from '../common/ids.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 
 /**

@@ -7,8 +7,7 @@ import { laterTs, readTs, tsNext, tsPrevious, tsZero } from '../common/keys/ts-c
 import { readU32 } from '../common/encoding/u32.js'
 import { knob } from '../common/knobs.js'
 import { BatchOp, Cf } from '../engine/api.js'
-import { asyncMinCommitTsOf, decodeLock, floorTsOf, lockStartTsAt, LockType } from './lock.js'
-import type { Lock } from './lock.js'
+import { asyncMinCommitTsOf, decodeLock, floorTsOf, lockStartTsAt, LockType, type Lock } from './lock.js'
 import { userKey } from './keys.js'
 import { typeOf } from './record-bytes.js'
 

@@ -3,12 +3,10 @@ import { compareBytes, toHex } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { limits } from '../common/flow/limits.js'
 import { encodeBytes } from '../common/encoding/memcomparable.js'
-import { knob, knobValues } from '../common/knobs.js'
-import type { KnobValues } from '../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../common/knobs.js'
 import { Cf } from '../engine/api.js'
 import { userKey } from './keys.js'
-import { decodeLock, LockType } from './lock.js'
-import type { Lock } from './lock.js'
+import { decodeLock, LockType, type Lock } from './lock.js'
 import type { RecordSource } from './source.js'
 import { TsSet } from './ts-set.js'
 
@@ -56,7 +54,8 @@ export function scanLocks(source: RecordSource, scan: LockScan, { pageRows, scan
   assert(scan.locksMax >= 1, 'a scan asks for at least one lock')
   const isWanted = lockFilter(scan)
   const locks: FoundLock[] = []
-  let [scanned, bytes] = [0, 0]
+  let scanned = 0
+  let bytes = 0
   for (let start = scan.start; ;) {
     const page = source.scan({ cf: Cf.Lock, start, end: scan.end, rowsMax: pageRows, bytesMax: pageBytes })
     for (const row of page.rows) {

@@ -5,11 +5,9 @@ import type { Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/keys/key-error.js'
 import { readTs, readU64, tsBytes, tsZero, writeTs, writeU64 } from '../common/keys/ts-codec.js'
 import { readBigU32, writeBigU32 } from '../common/encoding/u32.js'
-import { unknownChange } from './last-change.js'
-import type { LastChange } from './last-change.js'
+import { unknownChange, type LastChange } from './last-change.js'
 import { recordBytes, shortValueBytesOf, typeOf, writeHead } from './record-bytes.js'
-import { readLastChange, shortValueBytesMax, writeLastChange } from './write.js'
-import type { WriteType } from './write.js'
+import { readLastChange, shortValueBytesMax, writeLastChange, type WriteType } from './write.js'
 
 /** The first three types are prewritten locks. A commit turns each into the Write of the same type. */
 export const LockType = { Put: 1, Delete: 2, Lock: 3, Pessimistic: 4 } as const

@@ -3,18 +3,24 @@
  * format.
  */
 import { emptyBytes } from '../common/encoding/bytes.js'
-import { PackedRows } from '../common/encoding/rows.js'
-import type { Row } from '../common/encoding/rows.js'
+import { PackedRows, type Row } from '../common/encoding/rows.js'
 import { readU32, writeSized, writeU32 } from '../common/encoding/u32.js'
 import type { Ts } from '../common/ids.js'
 import { afterKey } from '../common/keys/key-range.js'
 import { tsBytes, tsPrevious, writeTs } from '../common/keys/ts-codec.js'
 import { Cf } from '../engine/api.js'
-import { changeOf } from './changes.js'
-import type { Change } from './changes.js'
+import { changeOf, type Change } from './changes.js'
 import { userKey, versionKey } from './keys.js'
-import { flag, kind, latestRead, newRequest, outputFlag, outputHeaderBytes, writeHeader } from './packed-read.js'
-import type { PackedRead } from './packed-read.js'
+import {
+  flag,
+  kind,
+  latestRead,
+  newRequest,
+  outputFlag,
+  outputHeaderBytes,
+  writeHeader,
+  type PackedRead,
+} from './packed-read.js'
 import { missingValue, readKeys } from './reader.js'
 import type { RecordSource } from './source.js'
 import { checkWrite, decodeWrite, WriteType } from './write.js'
@@ -166,7 +172,8 @@ function decodeValues(output: Uint8Array): (ChangeValues | undefined)[] {
     return exists ? output.subarray(valueAt, at) : undefined
   }
   for (let left = readU32(output, 12); left > 0; left--) {
-    const [value, oldValue] = [next(), next()]
+    const value = next()
+    const oldValue = next()
     found.push(value && { value, oldValue })
   }
   return found

@@ -1,8 +1,7 @@
 import { textKey } from '../common/encoding/bytes.js'
 import type { Ts } from '../common/ids.js'
 import { readU64, tsBytes, writeU64 } from '../common/keys/ts-codec.js'
-import { afterAll, changeBytes, isAfter, neededTs } from './changes.js'
-import type { Change, Cursor, Part } from './changes.js'
+import { afterAll, changeBytes, isAfter, neededTs, type Change, type Cursor, type Part } from './changes.js'
 import type { NewerPage, NewerScan } from './packed-changes.js'
 
 /** Memory of a string and its array slot, without the characters. */

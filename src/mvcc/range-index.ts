@@ -1,6 +1,5 @@
 import { textKey } from '../common/encoding/bytes.js'
-import type { KeyRange } from '../common/keys/key-range.js'
-import { containsKey } from '../common/keys/key-range.js'
+import { type KeyRange, containsKey } from '../common/keys/key-range.js'
 
 /** The items that have the same range. */
 export interface RangeGroup<Item> extends KeyRange {
@@ -30,7 +29,8 @@ export class RangeIndex<Item extends KeyRange> {
 
   /** Removes an item, which must be in the index. */
   delete(item: Item): void {
-    const [prefix, name] = [prefixOf(item), nameOf(item)]
+    const prefix = prefixOf(item)
+    const name = nameOf(item)
     const byPrefix = this.#groups.get(prefix.length)!
     const byRange = byPrefix.get(prefix)!
     const { items } = byRange.get(name)!

@@ -1,13 +1,10 @@
 import { fromHex, fromUtf8, toHex, utf8 } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
-import { ts } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { ts, type Ts } from '../common/ids.js'
 import type { KeyError, LockInfo } from '../common/keys/key-error.js'
 import { tsMax, tsZero } from '../common/keys/ts-codec.js'
-import { LockType } from './lock.js'
-import type { Lock } from './lock.js'
-import { WriteType } from './write.js'
-import type { Write } from './write.js'
+import { LockType, type Lock } from './lock.js'
+import { WriteType, type Write } from './write.js'
 
 /**
  * Stable one-line text forms of records and errors, for `ctl mvcc`, golden tests and comparing readers. Fields with their

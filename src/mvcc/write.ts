@@ -4,8 +4,7 @@ import { BadRecordError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { readTs, readU64, tsBytes, tsZero, writeTs, writeU64 } from '../common/keys/ts-codec.js'
 import { readBigU32, writeBigU32 } from '../common/encoding/u32.js'
-import { unknownChange } from './last-change.js'
-import type { LastChange } from './last-change.js'
+import { unknownChange, type LastChange } from './last-change.js'
 import { recordBytes, shortValueBytesOf, typeOf, writeHead } from './record-bytes.js'
 
 export const WriteType = { Put: 1, Delete: 2, Lock: 3, Rollback: 4 } as const

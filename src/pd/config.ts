@@ -1,6 +1,5 @@
 import type { LogLevel } from '../common/env.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import type { GcConfig } from './core/gc-state.js'
 import type { ConfirmBy } from './core/leader-proof.js'
 import type { MergeConfig } from './core/merge-checker.js'
@@ -8,8 +7,7 @@ import type { PdMember } from './core/records.js'
 import type { LivenessConfig } from './core/stores/store-liveness.js'
 import type { OperatorConfig } from './core/operators/operators.js'
 import type { ReplicaConfig } from './core/replica-checker.js'
-import { defaultScheduleConfig } from './core/schedule/config.js'
-import type { ScheduleConfig } from './core/schedule/config.js'
+import { defaultScheduleConfig, type ScheduleConfig } from './core/schedule/config.js'
 import type { TsoConfig } from './core/tso.js'
 
 /** PD's settings. Names in backticks are the configuration keys, which match those of TiKV's PD. Times are in ms and sizes in bytes. */

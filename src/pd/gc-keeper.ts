@@ -1,10 +1,8 @@
 import { shellWord } from '../common/shell.js'
-import { composeTs, physicalOf } from '../common/ids.js'
-import type { Ts } from '../common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../common/ids.js'
 import { gcPauseOwners, gcPauseText, isGcPause } from '../meta/files/gc-pause.js'
 import type { ServerError } from '../common/errors.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import { laterTs, tsZero } from '../common/keys/ts-codec.js'
 import type { KnownProblem } from '../meta/problems.js'
 import type { GcBarrier, GcStatus, Requests } from '../wire/messages.js'
@@ -89,7 +87,8 @@ export class GcKeeper {
    * a life time old, because all timestamps before it have expired then.
    */
   get #steadyMs(): number {
-    const [atMs, tsoMs] = [this.#ports.monotonicMs(), Math.floor(this.#ports.tsoMs())]
+    const atMs = this.#ports.monotonicMs()
+    const tsoMs = Math.floor(this.#ports.tsoMs())
     if (tsoMs - atMs > this.#offsetMs + driftMsMax) this.#jump ??= { atMs, offsetMs: tsoMs - atMs }
     if (this.#jump !== undefined && atMs - this.#jump.atMs >= Math.max(this.#lifeTimeMs, this.#retentionMs)) {
       this.#offsetMs = this.#jump.offsetMs
@@ -100,7 +99,8 @@ export class GcKeeper {
 
   /** The replicated clock, by which barriers expire. It follows `#steadyMs` at no more than twice real time, so none expires at once. */
   get #nowMs(): number {
-    const [atMs, begun] = [this.#ports.monotonicMs(), this.#clock]
+    const atMs = this.#ports.monotonicMs()
+    const begun = this.#clock
     const ms = Math.min(this.#steadyMs, Math.floor(begun.ms + 2 * (atMs - begun.atMs)))
     if (ms > begun.ms) this.#clock = { ms, atMs }
     return this.#clock.ms
@@ -167,7 +167,8 @@ export class GcKeeper {
     } = this.#ports
     const [nowMs, expiredMs, { gc }] = [this.#nowMs, this.#expiredMs(), state()]
     if (gcLifeTimeMs === 0 || expiredMs <= 0 || !state().isBootstrapped || gc.isForeign(nowMs)) return undefined
-    const [expired, tidbTs] = [composeTs(expiredMs, 0), oldestTidbTs(state().etcd.history)]
+    const expired = composeTs(expiredMs, 0)
+    const tidbTs = oldestTidbTs(state().etcd.history)
     const byAge = tidbTs !== undefined && tidbTs < expired ? tidbTs : expired
     const [lowest] = gc.barriers(nowMs)
     const target = this.allowed(lowest !== undefined && lowest.ts < byAge ? lowest.ts : byAge, 'pd')
@@ -309,7 +310,8 @@ export class GcKeeper {
       monotonicMs,
     } = this.#ports
     if (isPoll) this.#delay.polled(monotonicMs())
-    const [now, barriers] = [composeTs(Math.floor(tsoMs()), 0), this.#barriers()]
+    const now = composeTs(Math.floor(tsoMs()), 0)
+    const barriers = this.#barriers()
     const [{ safePoint }, requestedAgeMs] = [state().gc, this.#requestedAgeMs]
     const retainedTs = this.#retainedTs
     return {
@@ -324,7 +326,8 @@ export class GcKeeper {
   }
 
   #barriers(): readonly GcBarrier[] {
-    const [nowMs, tsoMs] = [this.#nowMs, Math.floor(this.#ports.tsoMs())]
+    const nowMs = this.#nowMs
+    const tsoMs = Math.floor(this.#ports.tsoMs())
     return this.#ports
       .state()
       .gc.barriers(nowMs)

@@ -1,20 +1,22 @@
 import type { RegionId, StoreId } from '../common/ids.js'
-import { keepsVote } from '../common/cluster/region.js'
-import type { PeerRef } from '../common/cluster/region.js'
+import { keepsVote, type PeerRef } from '../common/cluster/region.js'
 import { closingMarkOf } from '../meta/closure.js'
 import { markOf, unfinishedRestoreText } from '../meta/files/restore-record.js'
 import { tsZero } from '../common/keys/ts-codec.js'
 import { unfinishedKeyspaceText, unfinishedRestores } from '../meta/keyspace-restores.js'
-import type { KnownProblem, ProblemKind } from '../meta/problems.js'
-import { schedulingPaused } from '../meta/problems.js'
+import { type KnownProblem, type ProblemKind, schedulingPaused } from '../meta/problems.js'
 import type { ClusterHealth, PlacementReport, StoreHealth, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
-import { findingsOf, firstProblems, problemOf, withEncryptionCompared } from './core/findings.js'
-import type { Finding } from './core/findings.js'
+import { findingsOf, firstProblems, problemOf, withEncryptionCompared, type Finding } from './core/findings.js'
 import { regionViolations, rulesOf } from './core/placement.js'
-import { problemsMax, RegionCensus } from './core/regions/region-census.js'
-import type { RegionCounts, RegionVerdict, VerdictOf } from './core/regions/region-census.js'
+import {
+  problemsMax,
+  RegionCensus,
+  type RegionCounts,
+  type RegionVerdict,
+  type VerdictOf,
+} from './core/regions/region-census.js'
 import type { RegionRecord } from './core/regions/region-record.js'
 import type { RegionTree } from './core/regions/region-tree.js'
 import { matchedVoters } from './core/rules/unmatched.js'

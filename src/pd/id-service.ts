@@ -1,7 +1,6 @@
 import type { Env } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import type { PdConfig } from './config.js'
 import type { CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'

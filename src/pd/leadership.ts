@@ -3,11 +3,9 @@ import { validateTxnBoundary } from '../common/keys/boundary.js'
 import { failed } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
-import { peerId, regionId } from '../common/ids.js'
-import type { StoreId, Term } from '../common/ids.js'
+import { peerId, regionId, type StoreId, type Term } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import { describeFeatures } from '../wire/features.js'
 import type { LedRegions, Requests, Responses, SplitIds, StoreStats } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
@@ -371,7 +369,8 @@ export class Leadership {
       )
     }
     this.tsoGaps.onHeartbeat(stats.storeId, incarnation)
-    const [wallMs, monotonicMs] = [this.#port.env.clock.wallMs(), this.#nowMs]
+    const wallMs = this.#port.env.clock.wallMs()
+    const monotonicMs = this.#nowMs
     const { load, traffic, ...rest } = stats
     this.flows.onHeartbeat(stats.storeId, traffic)
     if (traffic !== undefined) this.heat.onHeartbeat(stats.storeId, incarnation, traffic)

@@ -3,8 +3,7 @@
  * soon as a member with a lower value is elected, so each member records its values in the replicated state, and the
  * leader uses the highest. The records are run-time settings with names of their own.
  */
-import { defaultPdConfig } from './config.js'
-import type { PdConfig } from './config.js'
+import { defaultPdConfig, type PdConfig } from './config.js'
 import type { Setting } from './core/schedule/tuning.js'
 
 const names = ['maxReplicas', 'gcLifeTimeMs'] as const

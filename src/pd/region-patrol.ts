@@ -8,8 +8,7 @@ import { lookupUnits } from './core/steps.js'
 import type { StoreView } from './core/stores/store-view.js'
 import { UniqueQueue } from './core/unique-queue.js'
 import type { Health } from './health.js'
-import { Lazy } from './scheduling/replica-scheduler.js'
-import type { ReplicaScheduler } from './scheduling/replica-scheduler.js'
+import { Lazy, type ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import type { Slices } from './slices.js'
 
 /** The most regions that a walk checks from one tick to the next. */

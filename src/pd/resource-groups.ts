@@ -1,18 +1,14 @@
 /** The PD leader's view of TiDB's resource groups: their token buckets, and what stores and operators are told about them. */
-import { defaultGroupName } from '../meta/resource-control.js'
-import type { BackgroundJobs, ResourceControl } from '../meta/resource-control.js'
+import { defaultGroupName, type BackgroundJobs, type ResourceControl } from '../meta/resource-control.js'
 import type { RequestError } from '../common/errors.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
-import { groupKeyPrefix, settingsIn, unlimited } from '../kvproto/group-settings.js'
-import type { GroupSettings } from '../kvproto/group-settings.js'
+import { err, ok, type Result } from '../common/result.js'
+import { groupKeyPrefix, settingsIn, unlimited, type GroupSettings } from '../kvproto/group-settings.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { KeyValue } from './core/etcd/types.js'
 import { afterAllKeys } from './core/key-text.js'
-import { TokenBucket } from './core/token-bucket.js'
-import type { RateLimit } from './core/token-bucket.js'
+import { TokenBucket, type RateLimit } from './core/token-bucket.js'
 
 export interface ResourceGroupPorts {
   readonly config: Pick<PdConfig, 'resourceControl'>

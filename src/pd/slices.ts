@@ -84,7 +84,8 @@ export class Slices {
 
   readonly #runSlice = (): void => {
     const { clock } = this.#env
-    const [job, fromMs] = [this.#jobs.shift(), clock.monotonicMs()]
+    const job = this.#jobs.shift()
+    const fromMs = clock.monotonicMs()
     this.#timer = undefined
     if (job?.() === true) this.#jobs.add(job)
     const nowMs = clock.monotonicMs()

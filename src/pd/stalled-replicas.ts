@@ -1,6 +1,5 @@
 import type { KnownProblem } from '../meta/problems.js'
-import { stalledReplicasMax } from '../wire/messages.js'
-import type { StoreHealth } from '../wire/messages.js'
+import { stalledReplicasMax, type StoreHealth } from '../wire/messages.js'
 import { unexplainedStalls } from './core/stores/store-verdict.js'
 
 /** The problems of a store with the condition `apply-stalled`: one for each replica that it lists, and one for the rest. */

@@ -1,6 +1,5 @@
 import type { TsoGap } from '../meta/tso-gaps.js'
-import { physicalOf } from '../common/ids.js'
-import type { StoreId } from '../common/ids.js'
+import { physicalOf, type StoreId } from '../common/ids.js'
 import type { ClusterState } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 import { historyBreaksOf, recordBreaks } from './core/history-breaks.js'

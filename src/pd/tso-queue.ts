@@ -1,9 +1,7 @@
 import type { Env, Timer } from '../common/env.js'
 import type { ServerError } from '../common/errors.js'
-import { holderOf, overQuota, Quota } from '../common/flow/quota.js'
-import type { Client, Share } from '../common/flow/quota.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { holderOf, overQuota, Quota, type Client, type Share } from '../common/flow/quota.js'
+import { err, ok, type Result } from '../common/result.js'
 import type { TsoBatch } from './core/tso.js'
 
 type Done = (result: Result<TsoBatch, ServerError>) => void

@@ -5,8 +5,7 @@ import type { Result } from '../common/result.js'
 import type { PdConfig } from './config.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
-import { coldStartMs, TsoOracle } from './core/tso.js'
-import type { TsoBatch, TsoNow } from './core/tso.js'
+import { coldStartMs, TsoOracle, type TsoBatch, type TsoNow } from './core/tso.js'
 import { TsoQueue } from './tso-queue.js'
 
 export interface TsoPorts {

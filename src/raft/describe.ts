@@ -4,8 +4,15 @@ import { decodeConfChange, describeChanges } from './confchange/conf-change.js'
 import { localAppendThread, localApplyThread, noNode } from './message.js'
 import type { Ready } from './raw-node.js'
 import type { ProgressStatus } from './status.js'
-import { EntryType } from './types.js'
-import type { ConfState, Entry, HardState, Message, RaftSnapshot, Role } from './types.js'
+import {
+  EntryType,
+  type ConfState,
+  type Entry,
+  type HardState,
+  type Message,
+  type RaftSnapshot,
+  type Role,
+} from './types.js'
 
 /** Indexed by MessageType. These are etcd's names, so that traces match the literature and etcd's data-driven tests. */
 export const messageNames = [

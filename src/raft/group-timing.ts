@@ -1,8 +1,7 @@
 import { asIndex } from './numbers.js'
 import type { Draft } from './message.js'
 import type { Progress } from './tracker/progress.js'
-import { MessageType } from './types.js'
-import type { Message, NodeId, Role } from './types.js'
+import { MessageType, type Message, type NodeId, type Role } from './types.js'
 import type { VoteGuard } from './vote-guard.js'
 
 /**

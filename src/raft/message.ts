@@ -1,7 +1,6 @@
 import { emptyBytes, equalBytes, utf8 } from '../common/encoding/bytes.js'
 import type { LogIndex, Term } from '../common/ids.js'
-import type { Entry, EntryType, Message, NodeId, RaftSnapshot } from './types.js'
-import { MessageType } from './types.js'
+import { type Entry, type EntryType, type Message, type NodeId, type RaftSnapshot, MessageType } from './types.js'
 
 /** The id that means no leader, no vote or no transferee. */
 export const noNode = 0 as NodeId

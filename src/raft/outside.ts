@@ -1,8 +1,7 @@
 import { restoreMembership, sameConfState } from './confchange/restore.js'
 import { isLocalTarget } from './message.js'
 import type { Raft } from './raft.js'
-import { MessageType } from './types.js'
-import type { Entry, Message, RaftSnapshot } from './types.js'
+import { MessageType, type Entry, type Message, type RaftSnapshot } from './types.js'
 
 /** The largest accepted term or index. It leaves headroom below Number.MAX_SAFE_INTEGER. */
 const numberMax = 2 ** 52

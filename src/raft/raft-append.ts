@@ -3,8 +3,7 @@ import { restoreMembership, sameConfState } from './confchange/restore.js'
 import { draft } from './message.js'
 import { switchTo } from './raft-confchange.js'
 import type { Raft, StepResult } from './raft.js'
-import { MessageType } from './types.js'
-import type { ConfState, Message, NodeId, RaftSnapshot } from './types.js'
+import { MessageType, type ConfState, type Message, type NodeId, type RaftSnapshot } from './types.js'
 
 // Handlers for appends, heartbeats and snapshots from the current leader. Used by followers, and by candidates that step down.
 

@@ -3,8 +3,7 @@ import { noNode } from './message.js'
 import { followLeader, handleAppend, handleHeartbeat, handleSnapshot } from './raft-append.js'
 import { hup } from './raft-election.js'
 import type { HandlerTable, Raft, StepResult } from './raft.js'
-import { MessageType } from './types.js'
-import type { Message } from './types.js'
+import { MessageType, type Message } from './types.js'
 
 /** Forwards a request to the leader. */
 function forward(raft: Raft, message: Message): StepResult {

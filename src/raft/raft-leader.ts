@@ -1,7 +1,6 @@
 // A leader's tick and message handlers.
 import { entry, noNode } from './message.js'
-import { EntryType, MessageType } from './types.js'
-import type { Entry, Message } from './types.js'
+import { EntryType, MessageType, type Entry, type Message } from './types.js'
 import type { Handler, HandlerTable, Raft, StepResult } from './raft.js'
 import type { DropReason } from './trace.js'
 import type { Progress } from './tracker/progress.js'

@@ -1,6 +1,5 @@
 // The leader's side of ReadIndex (Ongaro §6.4).
-import { MessageType } from './types.js'
-import type { Message } from './types.js'
+import { MessageType, type Message } from './types.js'
 import type { Raft, StepResult } from './raft.js'
 import { broadcastHeartbeat } from './raft-replication.js'
 import { noNode } from './message.js'

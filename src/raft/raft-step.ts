@@ -5,8 +5,7 @@ import { candidateHandlers, campaignByTimeout, handleVoteRequest, isGuardedAgain
 import { followerHandlers } from './raft-follower.js'
 import { leaderHandlers, tickLeader } from './raft-leader.js'
 import type { HandlerTable, Raft, StepResult } from './raft.js'
-import { EntryType, MessageType } from './types.js'
-import type { Message, RaftSnapshot, Role } from './types.js'
+import { EntryType, MessageType, type Message, type RaftSnapshot, type Role } from './types.js'
 
 const handlers: Readonly<Record<Role, HandlerTable>> = {
   follower: followerHandlers,

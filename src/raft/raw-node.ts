@@ -1,8 +1,13 @@
 import { assert } from '../common/assert.js'
 import type { LogIndex, Term } from '../common/ids.js'
 import type { RaftConfig } from './config.js'
-import { encodeConfChange, encodeConfChangeV2, toConfChangeV2 } from './confchange/conf-change.js'
-import type { ConfChange, ConfChangeV2 } from './confchange/conf-change.js'
+import {
+  encodeConfChange,
+  encodeConfChangeV2,
+  toConfChangeV2,
+  type ConfChange,
+  type ConfChangeV2,
+} from './confchange/conf-change.js'
 import { drain } from './drain.js'
 import {
   draft,
@@ -19,28 +24,33 @@ import { asIndex, asTerm } from './numbers.js'
 import { implausibility, isPlausibleSteady } from './outside.js'
 import { jointCommittedIndex } from './quorum/joint.js'
 import type { AckedIndexes } from './quorum/majority.js'
-import { applyConfChange, confChangeRefusal } from './raft-confchange.js'
-import type { ConfChangeRefusal } from './raft-confchange.js'
+import { applyConfChange, confChangeRefusal, type ConfChangeRefusal } from './raft-confchange.js'
 import { maybeSendAppend, maybeSendSnapshot, sendCommit, sendWithheld, withhold } from './raft-replication.js'
 import { proposeData } from './raft-leader.js'
-import { endPromise, promise } from './raft-promise.js'
-import type { PromiseRequest } from './raft-promise.js'
+import { endPromise, promise, type PromiseRequest } from './raft-promise.js'
 import { dueTick, step, tick } from './raft-step.js'
-import { Raft } from './raft.js'
-import type { ReadState, StepResult } from './raft.js'
+import { Raft, type ReadState, type StepResult } from './raft.js'
 import {
   needsStorageAppend,
   storageAppend,
   storageAppendResponse,
   storageApply,
   storageApplyResponse,
+  type StorageWrite,
 } from './storage-messages.js'
-import type { StorageWrite } from './storage-messages.js'
-import { statusOf } from './status.js'
-import type { Status } from './status.js'
+import { statusOf, type Status } from './status.js'
 import type { Progress } from './tracker/progress.js'
-import { EntryType, MessageType } from './types.js'
-import type { ConfState, Entry, HardState, Message, NodeId, RaftSnapshot, Role } from './types.js'
+import {
+  EntryType,
+  MessageType,
+  type ConfState,
+  type Entry,
+  type HardState,
+  type Message,
+  type NodeId,
+  type RaftSnapshot,
+  type Role,
+} from './types.js'
 
 export type { RaftConfig, ReadOnlyOption } from './config.js'
 export type {

@@ -1,5 +1,4 @@
-import { jointCommittedIndex } from './quorum/joint.js'
-import type { JointVoters } from './quorum/joint.js'
+import { jointCommittedIndex, type JointVoters } from './quorum/joint.js'
 import type { AckedIndexes } from './quorum/majority.js'
 import type { Message } from './types.js'
 import { emptyBytes } from '../common/encoding/bytes.js'

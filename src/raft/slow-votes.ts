@@ -1,6 +1,5 @@
 import { draft, localAppendThread } from './message.js'
-import { MessageType } from './types.js'
-import type { Message, NodeId } from './types.js'
+import { MessageType, type Message, type NodeId } from './types.js'
 
 /** After its vote is durable, a node waits for the other votes for at most this many additional election timeouts. */
 const waitTimeoutsMax = 2

@@ -2,8 +2,7 @@ import { drain } from './drain.js'
 import { draft, localAppendThread, localApplyThread } from './message.js'
 import { asIndex, asTerm } from './numbers.js'
 import type { Raft } from './raft.js'
-import { MessageType } from './types.js'
-import type { Entry, HardState, Message, RaftSnapshot } from './types.js'
+import { MessageType, type Entry, type HardState, type Message, type RaftSnapshot } from './types.js'
 
 /** What one Ready requires to be written to the log. */
 export interface StorageWrite {

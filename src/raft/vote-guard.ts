@@ -1,6 +1,5 @@
 import type { Env } from '../common/env.js'
-import { driftShare, leaseMsMax } from './timing.js'
-import type { RaftTiming } from './timing.js'
+import { driftShare, leaseMsMax, type RaftTiming } from './timing.js'
 import type { GuardRecord } from './types.js'
 
 const recordBytes = 8

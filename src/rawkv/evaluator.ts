@@ -1,8 +1,7 @@
 import { assert } from '../common/assert.js'
 import { emptyBytes, equalBytes } from '../common/encoding/bytes.js'
 import { StorageError } from '../common/errors.js'
-import { ApplyOp } from '../store/api.js'
-import type { ApplyEvaluator } from '../store/api.js'
+import { ApplyOp, type ApplyEvaluator } from '../store/api.js'
 import { expiryAt, isWellFormed, liveValue, storedValue } from './codec.js'
 
 /**

@@ -1,10 +1,8 @@
 import { compareBytes } from '../common/encoding/bytes.js'
 import type { RequestError } from '../common/errors.js'
 import { limits } from '../common/flow/limits.js'
-import { keyHeaderBytes, keyLengthAt } from '../common/encoding/packed-keys.js'
-import type { PackedKeys } from '../common/encoding/packed-keys.js'
-import { knob } from '../common/knobs.js'
-import type { KnobValues } from '../common/knobs.js'
+import { keyHeaderBytes, keyLengthAt, type PackedKeys } from '../common/encoding/packed-keys.js'
+import { knob, type KnobValues } from '../common/knobs.js'
 import { keyspaceMax, keyspaceOf, rawMode, spaceEnd, wirePrefixBytes } from './codec.js'
 
 /** The longest TTL: about 68 years, so that expiry times fit into every language's integers. */

@@ -1,18 +1,13 @@
 import { toHex } from '../common/encoding/bytes.js'
-import { BadRecordError } from '../common/errors.js'
-import type { ServerError } from '../common/errors.js'
+import { BadRecordError, type ServerError } from '../common/errors.js'
 import { limits } from '../common/flow/limits.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
-import { Cf, wholeValue } from '../engine/api.js'
-import type { Hot, ValuesPage } from '../engine/api.js'
-import { readFailure, readLater } from '../store/api.js'
-import type { RegionView } from '../store/api.js'
+import { err, ok, type Result } from '../common/result.js'
+import { Cf, wholeValue, type Hot, type ValuesPage } from '../engine/api.js'
+import { readFailure, readLater, type RegionView } from '../store/api.js'
 import type { RpcResult } from '../wire/messages.js'
 import { isWellFormed, liveValue, storedTailBytes, ttlLeft, wireKeyOf } from './codec.js'
-import { responseTooLarge } from './limits.js'
-import type { TurnLimits } from './limits.js'
+import { responseTooLarge, type TurnLimits } from './limits.js'
 
 /*
  * Raw reads of a region view. Cached data is read at once. The rest is read on a read thread, from the engine's state when the view was

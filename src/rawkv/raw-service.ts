@@ -3,18 +3,24 @@ import { emptyBytes } from '../common/encoding/bytes.js'
 import type { Env } from '../common/env.js'
 import type { RequestError, ServerError } from '../common/errors.js'
 import { rangeOfKeys, rangeOfPackedKeys, singleKey } from '../common/keys/request-range.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import { knobValues } from '../common/knobs.js'
-import { allocateRecords, localTtlClock } from '../store/api.js'
-import type { RegionStore, TtlClock } from '../store/api.js'
-import { handlersOf } from '../transport/api.js'
-import type { RpcHandlerContext } from '../transport/api.js'
+import { allocateRecords, localTtlClock, type RegionStore, type TtlClock } from '../store/api.js'
+import { handlersOf, type RpcHandlerContext } from '../transport/api.js'
 import type { RawPair, RequestContext, RpcName, RpcResult, Requests, Responses } from '../wire/messages.js'
 import { engineKeyOf, engineKeysOf, entryTtlMax, roundedDown } from './codec.js'
 import { decodeCasResult, foundMalformed } from './evaluator.js'
-import { checkBatch, checkEntry, checkKey, checkKeys, checkRange, checkRows, checkTtl, turnKnobs } from './limits.js'
-import type { TurnLimits } from './limits.js'
+import {
+  checkBatch,
+  checkEntry,
+  checkKey,
+  checkKeys,
+  checkRange,
+  checkRows,
+  checkTtl,
+  turnKnobs,
+  type TurnLimits,
+} from './limits.js'
 import { deleteRawRange } from './range-delete.js'
 import { malformedValue, readBatch, readTtl, readValue } from './raw-reads.js'
 import { casBytes, deleteBytes, putBytes, recordKey, writeCas, writeDelete, writePut } from './records.js'

@@ -3,8 +3,13 @@ import { encodedLength } from '../common/encoding/memcomparable.js'
 import { BatchOp, Cf, batchRecordHeaderBytes } from '../engine/api.js'
 import { ApplyOp } from '../store/api.js'
 import { storedLength, writeEngineKey, writeStored } from './codec.js'
-import { casOperandLength, putTtlOperandLength, writeCasOperand, writePutTtlOperand } from './evaluator.js'
-import type { CasOperand } from './evaluator.js'
+import {
+  casOperandLength,
+  putTtlOperandLength,
+  writeCasOperand,
+  writePutTtlOperand,
+  type CasOperand,
+} from './evaluator.js'
 
 /**
  * Packed records of raw operations (layout: BatchOp in engine/api.ts). Each key is encoded directly into place, so a request

@@ -1,6 +1,5 @@
 import type { Env } from '../common/env.js'
-import { peerId } from '../common/ids.js'
-import type { StoreId } from '../common/ids.js'
+import { peerId, type StoreId } from '../common/ids.js'
 import type { StoreApi } from '../store/api.js'
 import type { RpcChannel } from '../transport/api.js'
 import type { RegionChecks } from './region-checks.js'

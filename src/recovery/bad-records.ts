@@ -1,6 +1,5 @@
 import type { Env } from '../common/env.js'
-import { peerId } from '../common/ids.js'
-import type { RegionId, StoreId } from '../common/ids.js'
+import { peerId, type RegionId, type StoreId } from '../common/ids.js'
 import type { StoreApi, SuspectReplica } from '../store/api.js'
 import type { RpcChannel } from '../transport/api.js'
 

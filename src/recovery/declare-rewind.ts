@@ -2,8 +2,7 @@
  * The operator's step after a start from a copy of all folders (docs/design/recovery.md#breaks-in-the-history). Inside the cluster such
  * a start looks like any restart, and a consumer that kept its position there has no timestamp that would give it away.
  */
-import { physicalOf } from '../common/ids.js'
-import type { StoreId, Ts } from '../common/ids.js'
+import { physicalOf, type StoreId, type Ts } from '../common/ids.js'
 import type { PdClient } from '../pd/api.js'
 import { RecoveryRefusedError } from './unsafe-recovery.js'
 

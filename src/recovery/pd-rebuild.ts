@@ -4,15 +4,12 @@ import { rebuildHoldOwner } from '../meta/files/gc-pause.js'
 import { logIndex, peerId, physicalOf, term, ts } from '../common/ids.js'
 import { laterTs } from '../common/keys/ts-codec.js'
 import { LogStateKind } from '../engine/api.js'
-import { memberIdOf } from '../pd/config.js'
-import type { PdMember } from '../pd/config.js'
+import { memberIdOf, type PdMember } from '../pd/config.js'
 import { ClusterState } from '../pd/core/cluster-state.js'
-import { rebuildPd } from '../pd/core/rebuild.js'
-import type { Rebuild } from '../pd/core/rebuild.js'
+import { rebuildPd, type Rebuild } from '../pd/core/rebuild.js'
 import { drawMemberId } from '../pd/members/member-changes.js'
 import { encodeStateRecord, pdRegionId } from '../pd/group/raft-storage.js'
-import { attemptOf } from '../transport/api.js'
-import type { RpcChannel } from '../transport/api.js'
+import { attemptOf, type RpcChannel } from '../transport/api.js'
 import type { StoreSurvey } from '../wire/messages.js'
 import { nextIncarnation } from '../datadir/store-identity.js'
 import { PdIdentityKeeper } from '../datadir/pd-identity.js'
@@ -164,7 +161,8 @@ export async function writeRebuiltPd(
     members.map(member => memberIdOf(member.name)),
   )
   holdGc(state, parts)
-  const [index, at] = [logIndex(1), term(1)]
+  const index = logIndex(1)
+  const at = term(1)
   const confState = {
     voters: [peerId(own.memberId)],
     learners: [],

@@ -4,13 +4,10 @@ import type { Env } from '../common/env.js'
 import { unlessBadRecord } from '../common/errors.js'
 import { PackedKeys } from '../common/encoding/packed-keys.js'
 import { isTxnValueKey } from '../common/keys/row-kinds.js'
-import { knob, knobValues } from '../common/knobs.js'
-import type { KnobValues } from '../common/knobs.js'
-import { Cf } from '../engine/api.js'
+import { knob, knobValues, type KnobValues } from '../common/knobs.js'
+import { Cf, type PendingRead, type ReadDone, type Row, type ScanPage, type ValuesPage } from '../engine/api.js'
 import { readTs, tsBytes } from '../common/keys/ts-codec.js'
-import type { PendingRead, ReadDone, Row, ScanPage, ValuesPage } from '../engine/api.js'
-import { GcRule, longValueKey } from '../mvcc/gc.js'
-import type { Verdict } from '../mvcc/gc.js'
+import { GcRule, longValueKey, type Verdict } from '../mvcc/gc.js'
 import { versionKey } from '../mvcc/keys.js'
 import { decodeLock, LockType } from '../mvcc/lock.js'
 import { typeOf } from '../mvcc/record-bytes.js'
@@ -52,7 +49,10 @@ class Part {
  * @throws StorageError; PinEndedError if the rows were removed meanwhile
  */
 export async function digestOf(env: Env, pin: Pin, { horizon, wallMs }: CheckPoint): Promise<readonly string[]> {
-  const [raw, locks, versions, values] = [new Part(), new Part(), new Part(), new Part()]
+  const raw = new Part()
+  const locks = new Part()
+  const versions = new Part()
+  const values = new Part()
   const reader = new PinReader(env, pin)
   for await (const rows of reader.pages(Cf.Default)) {
     for (const row of rows) if (!isTxnValueKey(row.key.length) && !rawExpiring.isExpired(row, wallMs)) raw.add(row)

@@ -1,5 +1,4 @@
-import { sameEpoch, sameRange } from '../common/cluster/region.js'
-import type { Region } from '../common/cluster/region.js'
+import { sameEpoch, sameRange, type Region } from '../common/cluster/region.js'
 import type { RegionId } from '../common/ids.js'
 
 /**

@@ -1,15 +1,17 @@
 import { compareBytes, emptyBytes, toHex } from '../common/encoding/bytes.js'
 import type { Env } from '../common/env.js'
-import { regionId } from '../common/ids.js'
-import type { RegionId, StoreId } from '../common/ids.js'
+import { regionId, type RegionId, type StoreId } from '../common/ids.js'
 import type { Region } from '../common/cluster/region.js'
 import { announceRecovery } from '../logbackup/announce-recovery.js'
-import { PdRefusedError, PdUnavailableError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
-import { planRecovery } from '../pd/core/recovery-plan.js'
-import type { Loss, RecoveryPlan, RecoveryStep, Survivor } from '../pd/core/recovery-plan.js'
-import { attemptOf, storeRef } from '../transport/api.js'
-import type { NodeRef, RpcChannel } from '../transport/api.js'
+import { PdRefusedError, PdUnavailableError, type PdClient } from '../pd/api.js'
+import {
+  planRecovery,
+  type Loss,
+  type RecoveryPlan,
+  type RecoveryStep,
+  type Survivor,
+} from '../pd/core/recovery-plan.js'
+import { attemptOf, storeRef, type NodeRef, type RpcChannel } from '../transport/api.js'
 import type { RegionRoute, Requests, Responses, StoreMeta } from '../wire/messages.js'
 import { RegionPool } from './region-pool.js'
 

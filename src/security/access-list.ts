@@ -6,13 +6,11 @@
  * date, and not by serial number as a CRL does, because nobody has a record of every certificate that was issued for a name, and
  * because a CRL needs the CA's key, which may be lost. Its place is fixed, so that a running node adopts it without a new setting.
  */
-import { createHash } from 'node:crypto'
-import type { X509Certificate } from 'node:crypto'
+import { createHash, type X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isObject, parseJson } from '../common/encoding/json.js'
-import { roles } from '../common/roles.js'
-import type { Role } from '../common/roles.js'
+import { roles, type Role } from '../common/roles.js'
 import { accessMarkerName } from '../runtime/files/data-folder.js'
 import { writeFileDurably } from '../runtime/files/files.js'
 import { commonNameOf, TlsConfigError } from '../transport/tls/credentials.js'

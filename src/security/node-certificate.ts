@@ -4,8 +4,13 @@ import { checkServerIdentity } from 'node:tls'
 import { roles } from '../common/roles.js'
 import { keyExposureAt } from '../runtime/files/secret-mode.js'
 import { wrongHost } from '../transport/tls/tls-errors.js'
-import { commonNameOf, expiryMsOf, TlsConfigError, TlsCredentials } from '../transport/tls/credentials.js'
-import type { LoadedTls } from '../transport/tls/credentials.js'
+import {
+  commonNameOf,
+  expiryMsOf,
+  TlsConfigError,
+  TlsCredentials,
+  type LoadedTls,
+} from '../transport/tls/credentials.js'
 import { handshakeProblem } from '../transport/tls/self-test.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { AccessFile } from './access-list.js'

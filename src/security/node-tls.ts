@@ -2,13 +2,17 @@ import type { X509Certificate } from 'node:crypto'
 import { grantsOf, noGrants } from '../meta/grants.js'
 import type { RegistrySource } from '../meta/registry.js'
 import type { Env } from '../common/env.js'
-import { Identity, roles } from '../common/roles.js'
-import type { Denial, Role } from '../common/roles.js'
+import { Identity, roles, type Denial, type Role } from '../common/roles.js'
 import { Tenant } from '../common/tenant.js'
-import { TlsAcceptor } from '../transport/tls/acceptor.js'
-import type { ClientRefusal } from '../transport/tls/acceptor.js'
-import { commonNameOf, expiryMsOf, reloadMs, TlsConfigError, TlsCredentials } from '../transport/tls/credentials.js'
-import type { LoadedTls } from '../transport/tls/credentials.js'
+import { TlsAcceptor, type ClientRefusal } from '../transport/tls/acceptor.js'
+import {
+  commonNameOf,
+  expiryMsOf,
+  reloadMs,
+  TlsConfigError,
+  TlsCredentials,
+  type LoadedTls,
+} from '../transport/tls/credentials.js'
 import type { TlsSettings } from '../config/security-fields.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { TlsFindings } from './security-conditions.js'
@@ -146,7 +150,8 @@ export class NodeTls implements TlsFindings, GrantPolicy {
       const grants = (this.#grants = source.isCurrent === false ? noGrants : grantsOf(source.registry))
       if (grants === before) return
       this.acceptor.disconnect(({ commonName: name, standing }, _certificate, remote) => {
-        const [had, has] = [before.tenant(name), grants.tenant(name)]
+        const had = before.tenant(name)
+        const has = grants.tenant(name)
         if (had === undefined && has === undefined) return false
         const isKept = this.#standingOf(name) === standing && (standing !== 'tenant' || !had || has!.includes(had))
         if (!isKept) this.#refusals.add({ remote, reason: `the grants of "${name}" have changed` })

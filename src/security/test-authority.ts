@@ -1,5 +1,4 @@
-import { CertificateAuthority } from './certificate-authority.js'
-import type { CertificateFiles, IssueOptions } from './certificate-authority.js'
+import { CertificateAuthority, type CertificateFiles, type IssueOptions } from './certificate-authority.js'
 
 export type { CertificateFiles, IssueOptions }
 

@@ -1,8 +1,7 @@
 import { join } from 'node:path'
 import { ignore } from '../common/assert.js'
 import type { ReadFrom } from '../client/arguments.js'
-import { clientFields } from '../client/client.js'
-import type { KarstClient } from '../client/client.js'
+import { clientFields, type KarstClient } from '../client/client.js'
 import type { Isolation } from '../client/txn/txn-options.js'
 import { optionNames } from '../client/warnings.js'
 import type { Labels } from '../meta/labels.js'
@@ -16,10 +15,8 @@ import { refuseAnyNameIfExposed } from '../config/any-name.js'
 import { refusePlaintext } from '../config/plaintext.js'
 import { tlsSettings } from '../config/security-fields.js'
 import { storeSchema, storeSettings } from '../config/store-schema.js'
-import { clientTls, openConnection } from '../client/connect/connection.js'
-import type { Connection } from '../client/connect/connection.js'
-import { noLog, redacting } from '../runtime/process/logging.js'
-import type { LogSink } from '../runtime/process/logging.js'
+import { clientTls, openConnection, type Connection } from '../client/connect/connection.js'
+import { noLog, redacting, type LogSink } from '../runtime/process/logging.js'
 import { processWarnings } from '../client/connect/process-warnings.js'
 import { loopbackPorts } from '../runtime/network/loopback-ports.js'
 import { PdProcess } from './pd/pd-member.js'
@@ -277,7 +274,9 @@ class LocalCluster implements Cluster {
         ...preferred(ports.status, pd),
       ])
       this.#checkOpen()
-      const [clients, peers, pages] = [found.slice(0, pd), found.slice(pd, 2 * pd), found.slice(2 * pd)]
+      const clients = found.slice(0, pd)
+      const peers = found.slice(pd, 2 * pd)
+      const pages = found.slice(2 * pd)
       const initialCluster = peers.map((port, at) => `pd-${at + 1}=http://127.0.0.1:${port}`).join(',')
       this.#pd = clients.map(
         (port, at) =>

@@ -1,5 +1,4 @@
-import { MessageType } from '../raft/types.js'
-import type { Message } from '../raft/types.js'
+import { MessageType, type Message } from '../raft/types.js'
 
 const names: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(MessageType).map(([name, number]) => [number, name]),

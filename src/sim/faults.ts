@@ -1,5 +1,4 @@
-import { partition, partitionShapes } from './links.js'
-import type { LinkQuality, Links, PartitionShape } from './links.js'
+import { partition, partitionShapes, type LinkQuality, type Links, type PartitionShape } from './links.js'
 import type { SimRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
 import type { SimDisk } from './sim-disk.js'

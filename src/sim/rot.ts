@@ -2,19 +2,19 @@ import { compareBytes, copyBytes, emptyBytes, toHex } from '../common/encoding/b
 import { StorageError } from '../common/errors.js'
 import type { PackedKeys } from '../common/encoding/packed-keys.js'
 import { err } from '../common/result.js'
-import { Cf } from '../engine/api.js'
-import type {
-  Engine,
-  EngineDamage,
-  EngineReader,
-  EngineSnapshot,
-  Hot,
-  PendingRead,
-  ReadDone,
-  ScanOptions,
-  ScanPage,
-  StageDone,
-  ValuesPage,
+import {
+  Cf,
+  type Engine,
+  type EngineDamage,
+  type EngineReader,
+  type EngineSnapshot,
+  type Hot,
+  type PendingRead,
+  type ReadDone,
+  type ScanOptions,
+  type ScanPage,
+  type StageDone,
+  type ValuesPage,
 } from '../engine/api.js'
 import type { MemEngine } from '../engine/mem-engine.js'
 import { OracleFailure } from './failure.js'

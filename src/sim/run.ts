@@ -3,8 +3,7 @@ import { runResumeDrill } from './cluster/resume-drill.js'
 import { runClusterLevel } from './cluster/run.js'
 import { runTimestampDrill } from './cluster/timestamp-drill.js'
 import type { Level, Outcome } from './outcome.js'
-import { runRaftLevel } from './raft-level/run.js'
-import type { RunOptions } from './raft-level/run.js'
+import { runRaftLevel, type RunOptions } from './raft-level/run.js'
 
 export interface SeedOptions {
   readonly seed: number

@@ -399,7 +399,8 @@ export class SimDisk {
 
   /** Copies what is durable, except for staged files. @returns a function that puts the copy back while the machine is off */
   copy(): () => void {
-    const [log, rows] = [this.#durable.clone(), this.#engine?.flushed ?? new MemEngine({ defer: () => {} }).flushed]
+    const log = this.#durable.clone()
+    const rows = this.#engine?.flushed ?? new MemEngine({ defer: () => {} }).flushed
     return () => {
       this.#durable = log.clone()
       this.#memLog.crash(0, log)

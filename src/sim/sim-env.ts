@@ -237,7 +237,8 @@ export class SimClock implements Clock {
   /** The simulated time for which the clocks have run. */
   get #now(): number {
     if (this.#stops.length === 0) return this.#trueNow
-    let [now, stoppedMs] = [this.#trueNow, 0]
+    let now = this.#trueNow
+    let stoppedMs = 0
     for (const { from, until } of this.#stops) {
       if (until === Infinity) now = from
       else stoppedMs += until - from

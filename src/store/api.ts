@@ -1,18 +1,23 @@
 import type { BackgroundBudget } from '../common/flow/background-budget.js'
-import { StorageError } from '../common/errors.js'
+import { StorageError, type ServerError } from '../common/errors.js'
 import type { RequestRange } from '../common/keys/request-range.js'
 import type { Condition } from '../meta/conditions.js'
-import type { ServerError } from '../common/errors.js'
 import type { Env } from '../common/env.js'
 import { tsMax, tsZero } from '../common/keys/ts-codec.js'
-import { physicalOf } from '../common/ids.js'
-import type { LogIndex, PeerId, RegionId, StoreId, Term, Ts } from '../common/ids.js'
+import {
+  physicalOf,
+  type LogIndex,
+  type PeerId,
+  type RegionId,
+  type StoreId,
+  type Term,
+  type Ts,
+} from '../common/ids.js'
 import type { IngestHistory } from '../meta/files/ingest-history.js'
 import type { LedSummary } from '../meta/led-regions.js'
 import type { PeerRef, Region } from '../common/cluster/region.js'
 import type { RequestTrace } from '../common/metrics/request-trace.js'
-import { err } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, type Result } from '../common/result.js'
 import type { TrafficMeter } from '../common/cluster/traffic.js'
 import type { RateBorrower } from '../common/flow/shared-rate.js'
 import type {

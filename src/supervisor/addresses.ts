@@ -10,12 +10,10 @@ import type { Listeners, NodeRecord, StoreRecord } from './record.js'
 type Bases = NodeRecord['bases']
 type Series = keyof Listeners
 
-const [addr, statusAddr, grpcAddr, standardAddr] = [
-  'server.addr',
-  'server.status-addr',
-  'server.grpc-addr',
-  'server.standard-grpc-addr',
-]
+const addr = 'server.addr'
+const statusAddr = 'server.status-addr'
+const grpcAddr = 'server.grpc-addr'
+const standardAddr = 'server.standard-grpc-addr'
 const addressKeys = [
   addr,
   statusAddr,
@@ -151,7 +149,8 @@ export async function assignAddresses(
   isGrowing = false,
   isListening = isGrowing,
 ): Promise<NodeRecord> {
-  const [before, firsts] = [firstsOf(record.bases), firstsOf(bases)]
+  const before = firstsOf(record.bases)
+  const firsts = firstsOf(bases)
   const statusAddress = isListening
     ? record.statusAddress
     : await nodeStatusAddress(bases[statusAddr]!, record.statusAddress, finder)
@@ -168,7 +167,8 @@ export async function assignAddresses(
     }
   }
   for (const series of allSeries.filter(one => firsts[one] !== '')) {
-    const [host, first] = [hostOf(firsts[series]), portOf(firsts[series])]
+    const host = hostOf(firsts[series])
+    const first = portOf(firsts[series])
     const skipsTaken = isGrowing || series === 'status'
     for (const own of listeners.filter(one => one[series] === '')) {
       let port = first || (await finder.anyFree())
@@ -202,7 +202,8 @@ export function addressValues(
   bases: Bases,
 ): Record<string, string> {
   const text = (name: string): string => bases[`server.${name}`] ?? ''
-  const [advertised, advertisedStandard] = [text('advertise-addr'), text('advertise-standard-grpc-addr')]
+  const advertised = text('advertise-addr')
+  const advertisedStandard = text('advertise-standard-grpc-addr')
   const [standardBase, standardPort] =
     standardGrpc === ''
       ? [`:${plus(text('addr'), secondPortStep)}`, portOf(address) + secondPortStep]

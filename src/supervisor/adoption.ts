@@ -31,7 +31,8 @@ export function adopt(record: NodeRecord, adopted: readonly Adopted[], values: C
   const sorted = [...adopted].sort((left, right) => portOf(left.meta.address) - portOf(right.meta.address))
   const isFirst = record.nextNumber === 1
   const bases = isFirst ? basesOf(values, settingsOf(sorted[0]!.meta)) : record.bases
-  const [base, advertised] = [bases['server.addr']!, bases['server.advertise-addr']!]
+  const base = bases['server.addr']!
+  const advertised = bases['server.advertise-addr']!
   const isMoved = isFirst && portOf(base) !== 0 && !sorted.some(({ meta }) => meta.address === (advertised || base))
   const given = values.labels('server.labels')
   const stores = sorted.map(({ disk, folder, meta }, at): StoreRecord => {

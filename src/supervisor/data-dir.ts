@@ -8,8 +8,7 @@ import { isCode } from '../runtime/files/files.js'
 import { LockFile } from '../runtime/files/lock-file.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { DiskIo } from './disk-io.js'
-import { parseRecord, recordFile, recordText } from './record.js'
-import type { RecordCopy } from './record.js'
+import { parseRecord, recordFile, recordText, type RecordCopy } from './record.js'
 
 /** The name of a node's lock file. It differs from `LOCK`, which belongs to a store that was adopted in place. */
 const lockName = 'NODE.lock'

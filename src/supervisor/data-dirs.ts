@@ -10,8 +10,15 @@ import { LockFile } from '../runtime/files/lock-file.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import { DataDir, newDiskFile } from './data-dir.js'
 import { DiskIo } from './disk-io.js'
-import { compareCopies, recordFile, recordText, slotPattern } from './record.js'
-import type { NodeRecord, RecordCopy, StoreRecord } from './record.js'
+import {
+  compareCopies,
+  recordFile,
+  recordText,
+  slotPattern,
+  type NodeRecord,
+  type RecordCopy,
+  type StoreRecord,
+} from './record.js'
 import { hasStoreData, identityIn } from './store-folder.js'
 
 export type Place = Pick<StoreRecord, 'disk' | 'folder'>

@@ -1,12 +1,10 @@
 /** Drives the drains of a node's stores, and logs their progress. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Env } from '../common/env.js'
-import { drainStep, drainText } from './drain.js'
-import type { DrainStep } from './drain.js'
+import { drainStep, drainText, type DrainStep } from './drain.js'
 import type { Layout } from './layout.js'
 import type { NodePd } from './node-pd.js'
-import { withStore } from './record.js'
-import type { StoreRecord } from './record.js'
+import { withStore, type StoreRecord } from './record.js'
 
 export interface DrainerOptions {
   readonly layout: Layout
@@ -65,7 +63,8 @@ export class Drainer {
   async #onStep(store: StoreRecord, step: DrainStep): Promise<void> {
     const { number, storeId } = store
     const { layout, log, onTombstone, onDeleted } = this.#options
-    const [before, nowMs] = [this.#drains.get(number), performance.now()]
+    const before = this.#drains.get(number)
+    const nowMs = performance.now()
     if (step.kind === 'released' || step.kind === 'removed') await onTombstone(number)
     if (step.kind === 'released' || step.kind === 'returned') this.#drains.delete(number)
     if (step.kind === 'released') {

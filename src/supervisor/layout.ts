@@ -18,11 +18,9 @@ import {
   withoutTakenPorts,
 } from './addresses.js'
 import { adopt } from './adoption.js'
-import { DataDirs, randomId } from './data-dirs.js'
-import type { Place } from './data-dirs.js'
+import { DataDirs, randomId, type Place } from './data-dirs.js'
 import type { Cluster, NodePd } from './node-pd.js'
-import { noListeners, slotName, withoutStore, withStore } from './record.js'
-import type { NodeRecord, StoreRecord } from './record.js'
+import { noListeners, slotName, withoutStore, withStore, type NodeRecord, type StoreRecord } from './record.js'
 import { isCounted, planResize } from './resize.js'
 import {
   clearStoreFolder,

@@ -9,8 +9,15 @@ import type { StatusPages } from '../http/status-http.js'
 import type { NodeControls } from '../server/process/run-node.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 import type { StoreNode } from '../server/store/store-node.js'
-import { aliveMs, snapshotRateKey } from './messages.js'
-import type { Pages, StartMessage, StoreSettings, ToNode, ToStore } from './messages.js'
+import {
+  aliveMs,
+  snapshotRateKey,
+  type Pages,
+  type StartMessage,
+  type StoreSettings,
+  type ToNode,
+  type ToStore,
+} from './messages.js'
 import { storeFailureOf } from './store-failure.js'
 import { checkStoreFolder } from './store-folder.js'
 

@@ -1,6 +1,5 @@
 /** The status pages of a whole node. */
-import { pageHandlerOf } from '../http/routes.js'
-import type { PagesOf } from '../http/routes.js'
+import { pageHandlerOf, type PagesOf } from '../http/routes.js'
 import { storeHtml } from '../http/store-html.js'
 import type { NodeState, PageHandlers, ReadyCheck, StatusPages } from '../http/status-http.js'
 import { withSections } from '../http/config-page.js'
@@ -78,7 +77,8 @@ export function nodePages(face: NodeFace): StatusPages {
 async function nodeReady(face: NodeFace): Promise<readonly ReadyCheck[]> {
   const ofStores = await Promise.all(
     face.stores.map(async (store): Promise<readonly ReadyCheck[]> => {
-      const [name, running] = [storeName(store), face.processOf(store.number)]
+      const name = storeName(store)
+      const running = face.processOf(store.number)
       const own = {
         name,
         ok: running === undefined ? store.state !== 'failed' : running.state === 'serving',

@@ -1,11 +1,9 @@
 /** A node's connection to PD. The stores have their own, so this one is open only while the node changes its stores. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../common/assert.js'
-import { PdUnavailableError } from '../pd/api.js'
-import type { PdClient } from '../pd/api.js'
+import { PdUnavailableError, type PdClient } from '../pd/api.js'
 import { wrongSecretHint } from '../transport/auth/handshake.js'
-import { protocolVersion } from '../wire/messages.js'
-import type { Hello, StoreMeta } from '../wire/messages.js'
+import { protocolVersion, type Hello, type StoreMeta } from '../wire/messages.js'
 import type { Connection, ConnectionOptions } from '../client/connect/connection.js'
 import { isCode } from '../runtime/files/files.js'
 import { StartupError } from '../runtime/process/startup-error.js'

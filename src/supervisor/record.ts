@@ -1,7 +1,6 @@
 /** NODE.json: what a node has decided once and must find again. Every data directory has a copy. */
 import * as v from 'valibot'
-import { count, parseJsonAs, recordOf } from '../common/encoding/json-shape.js'
-import type { JsonOf } from '../common/encoding/json-shape.js'
+import { count, parseJsonAs, recordOf, type JsonOf } from '../common/encoding/json-shape.js'
 import { refuseNewerIdentity } from '../runtime/files/data-version.js'
 import { StartupError } from '../runtime/process/startup-error.js'
 

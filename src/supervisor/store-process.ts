@@ -1,6 +1,5 @@
 /** Keeps one store's process running: starts it, restarts it with a backoff, and kills it when it hangs. */
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { programPath } from '#package'
 import { ignore } from '../common/assert.js'
@@ -11,8 +10,15 @@ import { defaultMemoryOptions, semiSpaceKey } from '../config/tuning-fields.js'
 import { openLogOutput } from '../runtime/process/log-output.js'
 import { IoProgress } from '../runtime/process/io-progress.js'
 import { missingNodeFlags } from '../server/process/nodejs-flags.js'
-import { aliveMs } from './messages.js'
-import type { Pages, ServingStore, StartMessage, StoreFailure, ToNode, ToStore } from './messages.js'
+import {
+  aliveMs,
+  type Pages,
+  type ServingStore,
+  type StartMessage,
+  type StoreFailure,
+  type ToNode,
+  type ToStore,
+} from './messages.js'
 
 export interface StoreProcessOptions {
   readonly folder: string

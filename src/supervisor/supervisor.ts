@@ -9,29 +9,22 @@ import { storesKey } from '../config/node-schema.js'
 import { tlsSettings } from '../config/security-fields.js'
 import { nodeEvents } from '../health/events/process-events.js'
 import { canStopPage } from '../health/can-stop-page.js'
-import { StatusServer } from '../http/status-http.js'
-import type { NodeState } from '../http/status-http.js'
+import { StatusServer, type NodeState } from '../http/status-http.js'
 import { NodeTls } from '../security/node-tls.js'
 import { Closers } from '../runtime/process/closers.js'
 import { createFailpoints } from '../runtime/process/failpoints.js'
 import type { LogSink } from '../runtime/process/logging.js'
-import { StartupError } from '../runtime/process/startup-error.js'
-import type { StartupCode } from '../runtime/process/startup-error.js'
+import { StartupError, type StartupCode } from '../runtime/process/startup-error.js'
 import { addressValues, advertisedAddress } from './addresses.js'
 import { drainText } from './drain.js'
 import { Drainer } from './drainer.js'
-import { Layout, removedError } from './layout.js'
-import type { DiskSummary } from './layout.js'
-import { aliveMs } from './messages.js'
-import type { StoreFailure, StoreSettings } from './messages.js'
-import { nodePages, storeName } from './node-pages.js'
-import type { NodeFace, StoreSummary } from './node-pages.js'
+import { Layout, removedError, type DiskSummary } from './layout.js'
+import { aliveMs, type StoreFailure, type StoreSettings } from './messages.js'
+import { nodePages, storeName, type NodeFace, type StoreSummary } from './node-pages.js'
 import { NodePd } from './node-pd.js'
-import { slotName, withoutStore, withStore } from './record.js'
-import type { StoreRecord } from './record.js'
+import { slotName, withoutStore, withStore, type StoreRecord } from './record.js'
 import { isCounted } from './resize.js'
-import { automaticCount, dividedValues, ownResources, shareOf, snapshotRateLimit } from './resources.js'
-import type { Resources } from './resources.js'
+import { automaticCount, dividedValues, ownResources, shareOf, snapshotRateLimit, type Resources } from './resources.js'
 import { lostText } from './store-folder.js'
 import { StoreProcess } from './store-process.js'
 
@@ -408,7 +401,9 @@ export class Supervisor implements NodeFace {
 
   /** A store that the operator removed is not replaced, and its folder is kept: only a drain of this node's deletes data. */
   async #onTombstone(number: number): Promise<void> {
-    const [layout, store, running] = [this.#layout, this.#recordOf(number), this.#processes.get(number)]
+    const layout = this.#layout
+    const store = this.#recordOf(number)
+    const running = this.#processes.get(number)
     if (store === undefined || running === undefined) return
     const exited = this.#dismiss(number, running)
     if (store.state === 'active') {

@@ -1,6 +1,5 @@
 import { limits } from '../common/flow/limits.js'
-import { knob } from '../common/knobs.js'
-import type { KnobValues } from '../common/knobs.js'
+import { knob, type KnobValues } from '../common/knobs.js'
 
 /** The transport's fixed limits. Times are in ms and sizes in bytes. */
 export const transportLimits = {

@@ -5,17 +5,14 @@ import type { Term, Ts } from '../common/ids.js'
 import { limits } from '../common/flow/limits.js'
 import { encodeBytes, encodedLength } from '../common/encoding/memcomparable.js'
 import type { RequestRange } from '../common/keys/request-range.js'
-import { err } from '../common/result.js'
-import type { Result } from '../common/result.js'
-import { rowHeaderBytes } from '../common/encoding/rows.js'
-import type { PackedRows } from '../common/encoding/rows.js'
+import { err, type Result } from '../common/result.js'
+import { rowHeaderBytes, type PackedRows } from '../common/encoding/rows.js'
 import { tsBytes, writeTs } from '../common/keys/ts-codec.js'
 import { batchRecordHeaderBytes, BatchOp, Cf } from '../engine/api.js'
 import { unknownChange } from '../mvcc/last-change.js'
 import { writeHead } from '../mvcc/record-bytes.js'
 import { encodeWrite, newWrite, shortValueBytesMax, writeValueAt, WriteType } from '../mvcc/write.js'
-import { allocateRecords } from '../store/api.js'
-import type { RegionStore } from '../store/api.js'
+import { allocateRecords, type RegionStore } from '../store/api.js'
 import type { Requests } from '../wire/messages.js'
 import { checkIngestKeys, isIngestKey } from './limits.js'
 
@@ -24,7 +21,8 @@ export function boundsOf({ bytes, length }: PackedRows): readonly Uint8Array[] |
   if (length > limits.batchKeysMax)
     return { kind: 'LimitExceeded', limit: 'batchKeysMax', actual: length, max: limits.batchKeysMax }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  let [start, end] = [0, 0]
+  let start = 0
+  let end = 0
   for (let at = 0; at < bytes.length;) {
     const keyAt = at + rowHeaderBytes
     const keyEnd = keyAt + view.getUint32(at, true)
@@ -62,7 +60,8 @@ export function recordsOf({ bytes }: PackedRows, commitTs: Ts, isDelete = emptyB
   writeTs(suffix, 0, commitTs)
   const headOf = (value: Uint8Array | undefined): Uint8Array =>
     encodeWrite(newWrite(WriteType.Put, commitTs, value, unknownChange, 0n))
-  const [shortHead, longHead] = [headOf(new Uint8Array()), headOf(undefined)]
+  const shortHead = headOf(new Uint8Array())
+  const longHead = headOf(undefined)
   let to = 0
   const append = (few: Uint8Array): void => {
     for (let at = 0; at < few.length; at++) records[to++] = few[at]!

@@ -1,6 +1,5 @@
 import type { RequestError } from '../common/errors.js'
-import { limits } from '../common/flow/limits.js'
-import type { LimitName } from '../common/flow/limits.js'
+import { limits, type LimitName } from '../common/flow/limits.js'
 
 /** The length of the keyspace prefix that precedes a client's key on the wire. */
 const prefixBytes = 4

@@ -1,7 +1,6 @@
 import type { ServerError } from '../common/errors.js'
-import type { KeyRange } from '../common/keys/key-range.js'
+import { type KeyRange, afterKey, overlaps } from '../common/keys/key-range.js'
 import type { RegionId, Ts } from '../common/ids.js'
-import { afterKey, overlaps } from '../common/keys/key-range.js'
 import { sealHoldMsMax, sealSilenceMsMax } from '../meta/files/range-seals.js'
 import type { KeyRead } from '../mvcc/prefetch.js'
 import type { RegionObserver } from '../store/api.js'

@@ -1,23 +1,27 @@
 import { failed } from '../common/containment.js'
 import { toHex } from '../common/encoding/bytes.js'
-import { StorageError } from '../common/errors.js'
-import type { ServerError } from '../common/errors.js'
+import { StorageError, type ServerError } from '../common/errors.js'
 import type { Ts } from '../common/ids.js'
 import { limits } from '../common/flow/limits.js'
 import { PackedKeys } from '../common/encoding/packed-keys.js'
 import type { RequestTrace } from '../common/metrics/request-trace.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import type { PackedRows } from '../common/encoding/rows.js'
-import { wholeValue } from '../engine/api.js'
-import type { Cf, EngineReader, Hot, PendingRead, ScanOptions, ScanPage, ValuesPage } from '../engine/api.js'
-import { packedRows } from '../mvcc/packed-read.js'
-import type { PackedRead, RowsResult } from '../mvcc/packed-read.js'
+import {
+  wholeValue,
+  type Cf,
+  type EngineReader,
+  type Hot,
+  type PendingRead,
+  type ScanOptions,
+  type ScanPage,
+  type ValuesPage,
+} from '../engine/api.js'
+import { packedRows, type PackedRead, type RowsResult } from '../mvcc/packed-read.js'
 import type { ScanRead } from '../mvcc/read.js'
 import { isProgress, scanMovedBack } from '../mvcc/scan-progress.js'
 import type { RecordSource } from '../mvcc/source.js'
-import { readFailure } from '../store/api.js'
-import type { RegionView } from '../store/api.js'
+import { readFailure, type RegionView } from '../store/api.js'
 
 const { frameBytesMax } = limits
 /** The error for a result that does not fit into a frame. The client can request fewer keys. */

@@ -1,8 +1,7 @@
 import { toHex } from '../common/encoding/bytes.js'
 import type { RequestRange } from '../common/keys/request-range.js'
 import { ok } from '../common/result.js'
-import { knob, knobValue } from '../common/knobs.js'
-import type { Knobs } from '../common/knobs.js'
+import { knob, knobValue, type Knobs } from '../common/knobs.js'
 import type { RegionView } from '../store/api.js'
 import type { WriteEnds } from './term-write.js'
 

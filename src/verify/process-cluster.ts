@@ -126,7 +126,8 @@ export class ProcessCluster {
     const relays = new Relays()
     const group = await Promise.all(
       Array.from({ length: memberCount }, async (_, index) => {
-        const [relay, own] = [address(nodeCount * 3 + index), address(index * 3 + 2)]
+        const relay = address(nodeCount * 3 + index)
+        const own = address(index * 3 + 2)
         if (hasRelays) await relays.open(relay, own)
         return `pd-${index}=http://${hasRelays ? relay : own}`
       }),

@@ -5,8 +5,7 @@ import type { Region } from '../common/cluster/region.js'
 import { userKey } from '../mvcc/keys.js'
 import type { Connection } from '../client/connect/connection.js'
 import { leaderNode, replicas, transferTo } from './cluster-access.js'
-import { isAlive } from './process-cluster.js'
-import type { ProcessCluster } from './process-cluster.js'
+import { isAlive, type ProcessCluster } from './process-cluster.js'
 import { waitFor } from './waiting.js'
 
 export const regionFaultKinds = ['transfer', 'split', 'merge', 'move'] as const

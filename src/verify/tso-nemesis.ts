@@ -1,8 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PdClient } from '../pd/api.js'
-import { isPaused, isReady } from './process-cluster.js'
-import type { NodeProcess, ProcessCluster } from './process-cluster.js'
+import { isPaused, isReady, type NodeProcess, type ProcessCluster } from './process-cluster.js'
 import { patienceMs, sleep, waitFor } from './waiting.js'
 
 export const tsoFaultKinds = ['kill', 'clock', 'pause', 'transfer', 'kill-all', 'partition'] as const

@@ -114,7 +114,8 @@ export class WatchCheck {
     if (troubles.length > 0) return troubles
     const textsOf = ({ changes }: Collected): string[] =>
       changes.filter(({ commitTs }) => commitTs > from && commitTs <= endTs).map(textOf)
-    const [delivered, stored] = [textsOf(this.#live), textsOf(later)]
+    const delivered = textsOf(this.#live)
+    const stored = textsOf(later)
     const at = delivered.findIndex((text, index) => text !== stored[index])
     const first = at < 0 ? delivered.length : at
     if (at >= 0 || delivered.length !== stored.length) {

@@ -1,10 +1,8 @@
-import { err, ok } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import type { ServerError } from '../common/errors.js'
-import type { Result } from '../common/result.js'
 import { BodyDamage, BodyReader } from './body-reader.js'
 import type { FrameError, FrameReader } from './frame.js'
-import { ListTooLong } from './frame-writer.js'
-import type { FrameWriter, LimitExceeded } from './frame-writer.js'
+import { ListTooLong, type FrameWriter, type LimitExceeded } from './frame-writer.js'
 import {
   readHello,
   readProof,
@@ -18,13 +16,20 @@ import {
   writeProof,
   writeProtocolError,
   writeRaftBatch,
+  type RpcCodec,
 } from './generated/codec.js'
-import type { RpcCodec } from './generated/codec.js'
 import { cancelLayout, helloLayout, proofLayout, protocolErrorLayout, raftBatchLayout } from './generated/layouts.js'
 import { escapeKind, KindIndex, wideKindMin, wideKindOf } from './kinds.js'
 import type { Layout } from './layout.js'
-import { FrameKind, responseBit } from './messages.js'
-import type { Hello, RaftEnvelope, Requests, RpcName, RpcResult } from './messages.js'
+import {
+  FrameKind,
+  responseBit,
+  type Hello,
+  type RaftEnvelope,
+  type Requests,
+  type RpcName,
+  type RpcResult,
+} from './messages.js'
 import { Verifier } from './verifier.js'
 
 /** A decoded request of any kind. */

@@ -1,5 +1,4 @@
-import { protocolVersion } from './messages.js'
-import type { Hello } from './messages.js'
+import { protocolVersion, type Hello } from './messages.js'
 
 /** The oldest release whose nodes can run beside this one. */
 export const floorRelease = '0.8.0'

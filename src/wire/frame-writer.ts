@@ -5,8 +5,7 @@ import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'
 import { escapeKind, wideKindAt, wideKindMin } from './kinds.js'
 import type { Layout } from './layout.js'
-import { protocolVersion } from './messages.js'
-import type { responseBit } from './messages.js'
+import { protocolVersion, type responseBit } from './messages.js'
 
 const initialBytes = 4 << 10
 const keptBytesMax = 1 << 20

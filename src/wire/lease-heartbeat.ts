@@ -5,8 +5,17 @@
  * tombstone flag. The context holds the fields, as little-endian u64. The horizon is the message's own field.
  */
 import { emptyBytes } from '../common/encoding/bytes.js'
-import { logIndex, peerId, regionId, term } from '../common/ids.js'
-import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../common/ids.js'
+import {
+  logIndex,
+  peerId,
+  regionId,
+  term,
+  type LogIndex,
+  type PeerId,
+  type RegionId,
+  type StoreId,
+  type Term,
+} from '../common/ids.js'
 import { MessageType } from '../raft/types.js'
 import type { RaftEnvelope } from './raft-messages.js'
 

@@ -1,6 +1,5 @@
 /** A plan and its result are FlatBuffers of their own inside a frame, so that a store's thread passes them on without reading them. */
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { err, ok, type Result } from '../common/result.js'
 import { BodyDamage, BodyReader } from './body-reader.js'
 import { frameHeaderBytes } from './frame.js'
 import { FrameWriter } from './frame-writer.js'

@@ -3,8 +3,7 @@ import { emptyBytes } from '../common/encoding/bytes.js'
 import { crc32c } from './crc32c.js'
 import { frameHeaderBytes, frameMagic } from './frame.js'
 import type { FrameWriter } from './frame-writer.js'
-import { protocolVersion } from './messages.js'
-import type { Hello } from './messages.js'
+import { protocolVersion, type Hello } from './messages.js'
 
 /** The bits of a Hello's `framing`. They are negotiated per connection, so unlike features they never prevent a rollback. */
 export const Framing = { Segments: 1, Zstd: 2, SteadyFrames: 4 } as const

@@ -4,10 +4,8 @@
  */
 import { assert } from '../common/assert.js'
 import { emptyBytes } from '../common/encoding/bytes.js'
-import { unboxed } from '../common/ids.js'
-import type { LogIndex, PeerId, RegionId, StoreId, Term } from '../common/ids.js'
-import { err, ok } from '../common/result.js'
-import type { Result } from '../common/result.js'
+import { unboxed, type LogIndex, type PeerId, type RegionId, type StoreId, type Term } from '../common/ids.js'
+import { err, ok, type Result } from '../common/result.js'
 import type { Entry, Message } from '../raft/types.js'
 import { BodyDamage } from './body-reader.js'
 import type { FrameError, FrameReader } from './frame.js'

@@ -10,12 +10,10 @@ import type { KeyError } from '../common/keys/key-error.js'
 import type { KeyRange } from '../common/keys/key-range.js'
 import { err, ok } from '../common/result.js'
 import type { Identity } from '../common/roles.js'
-import { keyspaceIn, spaceOf, tenantLimits } from '../common/tenant.js'
-import type { GrantAccess, KeyMode, Tenant } from '../common/tenant.js'
+import { keyspaceIn, spaceOf, tenantLimits, type GrantAccess, type KeyMode, type Tenant } from '../common/tenant.js'
 import type { GcStatus, Requests, Responses, RouteAnswer, RpcName, RpcResult } from './messages.js'
 import { findKey, keyFieldsOf } from './request-keys.js'
-import { requestRows, rowOf } from './requests.js'
-import type { BelowAdmin } from './requests.js'
+import { requestRows, rowOf, type BelowAdmin } from './requests.js'
 import { shownError, shownKeyError, shownLock } from './tenant-views.js'
 
 interface Rule<N extends RpcName> {
@@ -57,7 +55,8 @@ const keysOf =
     for (const field of keyFields.get(name)!) if (findKey(request, field, isRefused) !== undefined) break
     return refusal ?? request
   }
-const [rawKeys, txnKeys] = [keysOf('raw'), keysOf('txn')]
+const rawKeys = keysOf('raw')
+const txnKeys = keysOf('txn')
 
 function rawRange<Request extends KeyRange>(request: Request, tenant: Tenant, name: RpcName): Request | string {
   const keyspace = keyspaceIn('raw', request.start)

@@ -1,8 +1,7 @@
 import type { Ts } from '../common/ids.js'
 import type { Mutation } from '../mvcc/commands.js'
 import { checkCount, checkEnd, readCount } from './blocks.js'
-import { BodyDamage } from './body-reader.js'
-import type { BodyReader } from './body-reader.js'
+import { BodyDamage, type BodyReader } from './body-reader.js'
 import type { FrameWriter } from './frame-writer.js'
 import {
   assertionNames,

@@ -1,5 +1,4 @@
-import { FieldKind } from './layout.js'
-import type { FieldLayout, Layout, StructLayout } from './layout.js'
+import { FieldKind, type FieldLayout, type Layout, type StructLayout } from './layout.js'
 
 /**
  * A bounds verifier for FlatBuffers bodies, driven by generated layouts. No body is decoded before it has passed.

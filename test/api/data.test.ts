@@ -14,8 +14,7 @@ import { SnapshotReads } from '../../src/client/txn/snapshot-reads.js'
 import { Transaction } from '../../src/client/txn/transaction.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { key, outcomeOf, put, serveApi } from './kit.js'
-import type { Caller, Reply } from './kit.js'
+import { key, outcomeOf, put, serveApi, type Caller, type Reply } from './kit.js'
 
 useSteadyClock()
 const cluster = await startCluster({ stores: 1 })
@@ -172,7 +171,8 @@ await t.test('concurrent reads share a request, and each gets its own result', a
 
 await t.test("a key's lock delays only the reads of that key", async t => {
   await api.write([put('joint/free', 'free'), put('joint/locked', 'old')])
-  const [prewritten, passing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const prewritten = Promise.withResolvers<void>()
+  const passing = Promise.withResolvers<void>()
   const txn = client.begin({ asyncCommit: false, onePc: false })
   txn.put('joint/locked', 'new')
   Transaction.checkAtCommit(txn, () => {
@@ -198,7 +198,8 @@ await t.test('a key whose region PD cannot name does not fail the reads of other
   await api.write([put('joint/a', 'a'), put('joint/z', 'z')])
   const shared = (await new SharedSnapshots(client).next())!
   const { router } = shared.reads.calls
-  const [find, locate] = [router.find.bind(router), router.locate.bind(router)]
+  const find = router.find.bind(router)
+  const locate = router.locate.bind(router)
   const isInHole = (place: Place): boolean => Buffer.from(place.key).includes('????')
   t.capture(router, 'find', (place: Place) => (isInHole(place) ? undefined : find(place)))
   t.capture(router, 'locate', (...args: Parameters<typeof locate>) =>

@@ -21,8 +21,7 @@ import { checkListAppend } from '../../src/verify/isolation/list-append.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import { serve } from '../cli/kit.js'
 import { startProcesses, untilWhole } from '../e2e/kit.js'
-import { Caller, eventsOf, key, put } from './kit.js'
-import type { Reply } from './kit.js'
+import { Caller, eventsOf, key, put, type Reply } from './kit.js'
 
 const seconds = Number(parseArgs({ options: { seconds: { type: 'string', default: '60' } } }).values.seconds)
 const groups = ['a', 'b', 'c', 'd']

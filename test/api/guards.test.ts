@@ -1,7 +1,6 @@
 /** Access control, limits, overload and the stop. */
 import { once } from 'node:events'
-import { maxHeaderSize } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import { maxHeaderSize, type IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import t from 'tap'
@@ -18,8 +17,7 @@ import { toHex } from '../../src/common/encoding/bytes.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { callers, key, outcomeOf, put, replyOf, serveApi } from './kit.js'
-import type { Caller, Reply } from './kit.js'
+import { callers, key, outcomeOf, put, replyOf, serveApi, type Caller, type Reply } from './kit.js'
 
 useSteadyClock()
 const cluster = await startCluster({ stores: 1 })
@@ -282,7 +280,8 @@ await t.test('a connection that closes gives back all that its requests held', a
   const { api: own } = await serveApi(t, cluster)
   const head = (line: string, length: number): string =>
     `${line} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer app\r\nContent-Length: ${length}\r\n\r\n`
-  const [watch, read] = ['GET /v1/keyspaces/DEFAULT/watch', 'POST /v1/keyspaces/DEFAULT/read']
+  const watch = 'GET /v1/keyspaces/DEFAULT/watch'
+  const read = 'POST /v1/keyspaces/DEFAULT/read'
   const socket = connect(Number(new URL(own.url).port), '127.0.0.1').resume()
   // The responses to these are queued behind the first, which never ends.
   socket.write(`${head(watch, 0)}${head(watch, 0)}${head(read, 2)}{}${head(read, 2)}{`)

@@ -6,8 +6,7 @@ import { dropTable, openTable } from '../../src/client/table/index.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { callers, eventsOf, outcomeOf, put, serveApi } from './kit.js'
-import type { Caller, ServerEvent } from './kit.js'
+import { callers, eventsOf, outcomeOf, put, serveApi, type Caller, type ServerEvent } from './kit.js'
 
 useSteadyClock()
 const cluster = await startCluster({ stores: 1 })

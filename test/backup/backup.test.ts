@@ -4,11 +4,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { abandonRestore } from '../../src/backup/abandon.js'
 import { chainOf, listBackups, verifyChain } from '../../src/backup/catalog.js'
-import { createBackup } from '../../src/backup/create.js'
-import type { Created, CreateOptions } from '../../src/backup/create.js'
+import { createBackup, type Created, type CreateOptions } from '../../src/backup/create.js'
 import { dataName } from '../../src/backup/format.js'
-import { restoreBackup } from '../../src/backup/restore.js'
-import type { Restored, RestoreOptions } from '../../src/backup/restore.js'
+import { restoreBackup, type Restored, type RestoreOptions } from '../../src/backup/restore.js'
 import { prefixRange } from '../../src/backup/spaces.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { Tasks } from '../../src/backup/tasks.js'
@@ -18,14 +16,14 @@ import { KeyCodec } from '../../src/common/keys/key-codec.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst } from '../cli/kit.js'
 import { isLong } from '../long.js'
 import { checksumOf, onCluster, pastClosure } from './kit.js'
 
-const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
+const source = await startCluster({ stores: 1 })
+const target = await startCluster({ stores: 1 })
 t.teardown(() => Promise.all([source.close(), target.close()]))
 const root = t.testdir()
 const client = source.client()
@@ -330,7 +328,8 @@ await t.test('backups of one cluster, from the first until GC has passed them', 
 await t.test(
   "the restore of an earlier backup passes the source's later timestamps, or says that it cannot",
   async t => {
-    const [from, to] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
+    const from = await startCluster({ stores: 1 })
+    const to = await startCluster({ stores: 1 })
     t.teardown(() => Promise.all([from.close(), to.close()]))
     const storage = at('ahead')
     const backUpAfter = (hours: bigint): Promise<Created> =>

@@ -1,10 +1,8 @@
 /** What `list`, `status` and `prune` list of a write-once log of 15 days, and what they conclude from it. */
 import t from 'tap'
 import { listBackups, nameOf } from '../../src/backup/catalog.js'
-import { checkBase } from '../../src/backup/points/base-check.js'
-import type { BaseCheck } from '../../src/backup/points/base-check.js'
-import { readLogs, summarizeLog, timeText } from '../../src/backup/points/intervals.js'
-import type { LogSummary } from '../../src/backup/points/intervals.js'
+import { checkBase, type BaseCheck } from '../../src/backup/points/base-check.js'
+import { readLogs, summarizeLog, timeText, type LogSummary } from '../../src/backup/points/intervals.js'
 import { prune } from '../../src/backup/prune.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import { continuousTaskName } from '../../src/logbackup/etcd-keys.js'
@@ -15,15 +13,16 @@ import {
   metaPathsOf,
   nextMetaFile,
   numberedPath,
+  type MetaFile,
 } from '../../src/logbackup/format/continuous.js'
-import type { MetaFile } from '../../src/logbackup/format/continuous.js'
 import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
 import { rounds } from '../long.js'
 import { at, backUp, MemoryStorage, startMs } from './memory-location.js'
 
-const [days, daySeconds] = [15, 86_400]
+const days = 15
+const daySeconds = 86_400
 /** A busy store has 43,200. */
 const flushesPerDay = rounds(720, 4_320)
 const flushes = days * flushesPerDay
@@ -36,7 +35,8 @@ async function location(): Promise<MemoryStorage> {
   const put = (path: string, bytes: Uint8Array): unknown => storage.objects.set(`${logName}/${path}`, bytes)
   let file: MetaFile | undefined
   for (let number = 1; number <= flushes; number++) {
-    const [ts, path] = [at(secondOf(number)), dataPathOf(1, number, 'n')]
+    const ts = at(secondOf(number))
+    const path = dataPathOf(1, number, 'n')
     const meta = encodeMetadata({ fileGroups: [{ path }] })
     file = nextMetaFile(
       file,

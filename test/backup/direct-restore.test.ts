@@ -8,8 +8,7 @@ import { refusalCodeOf } from '../../src/backup/cluster-link.js'
 import { createBackup } from '../../src/backup/create.js'
 import { BackupError } from '../../src/backup/errors.js'
 import { dataName } from '../../src/backup/format.js'
-import { restoreBackup } from '../../src/backup/restore.js'
-import type { Restored, RestoreOptions } from '../../src/backup/restore.js'
+import { restoreBackup, type Restored, type RestoreOptions } from '../../src/backup/restore.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { Tasks } from '../../src/backup/tasks.js'
@@ -33,7 +32,8 @@ const source = await startCluster({
 })
 const target = await startCluster({ stores: isLong ? 3 : 1, dataDir: join(root, 'target') })
 t.teardown(() => Promise.all([source.close(), target.close()]))
-const [from, to] = [source.client(), target.client()]
+const from = source.client()
+const to = target.client()
 const work = { concurrency: 2, bytesPerSecond: 0 }
 
 /** Records the data files that the command reads. */
@@ -312,10 +312,8 @@ await t.test('a file that is not staged has a code', async t => {
 
 await t.test('stores get more tasks and a higher rate than the command', async t => {
   const tasks = new Tasks({ concurrency: 2, tasksPerStore: 2, bytesPerSecond: 1, isRateOfCommand: true }, 20, 3)
-  const [running, most] = [
-    { all: 0, own: 0 },
-    { all: 0, own: 0 },
-  ]
+  const running = { all: 0, own: 0 }
+  const most = { all: 0, own: 0 }
   const counted = async (kind: 'all' | 'own', run: () => Promise<unknown>): Promise<void> => {
     most[kind] = Math.max(most[kind], ++running[kind])
     await run()

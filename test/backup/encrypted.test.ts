@@ -16,7 +16,9 @@ import { checksumOf, onCluster } from './kit.js'
 useSteadyClock()
 const karst = sharedKarst(t)
 const root = t.testdir()
-const [location, keyFile, otherFile] = [join(root, 'backups'), join(root, 'backup.key'), join(root, 'other.key')]
+const location = join(root, 'backups')
+const keyFile = join(root, 'backup.key')
+const otherFile = join(root, 'other.key')
 for (const path of [keyFile, otherFile]) newKeyFile(path)
 const source = await startCluster({
   stores: 1,
@@ -89,11 +91,9 @@ await t.test('an encrypted location', async t => {
       string,
       string,
     ]
-    const [path, intact, plain] = [
-      join(location, second),
-      readFileSync(join(location, second)),
-      await storage.read(second),
-    ]
+    const path = join(location, second)
+    const intact = readFileSync(join(location, second))
+    const plain = await storage.read(second)
     const flipped = [0, 10, 20, 40, intact.length - 1].map(at => Buffer.from(intact).fill(intact[at]! ^ 1, at, at + 1))
     for (const bytes of [...flipped, intact.subarray(0, 12), intact.subarray(0, 30), intact.subarray(0, -1), plain!]) {
       writeFileSync(path, bytes)
@@ -106,10 +106,8 @@ await t.test('an encrypted location', async t => {
 
 await t.test('a continuous backup is encrypted, and is listed, verified, restored and pruned with the key', async t => {
   const place = join(root, 'continuous')
-  const [keyed, pd] = [
-    (...args: string[]) => backupAt(place, ...args, '--key-file', keyFile),
-    ['--pd', source.pdAddresses[0]!],
-  ]
+  const keyed = (...args: string[]) => backupAt(place, ...args, '--key-file', keyFile)
+  const pd = ['--pd', source.pdAddresses[0]!]
   const put = (key: string): Promise<unknown> => source.client().transact(txn => Promise.resolve(txn.put(key, marker)))
   const { log, warnings } = await keyed('create', '--continuous', ...pd)
   t.same(warnings, [])
@@ -152,7 +150,8 @@ await t.test('a continuous backup is encrypted, and is listed, verified, restore
     .at(-1)!}`
   const key = await readKeyFile(keyFile)
   const { encryption } = new EncryptedStorage(new DirectoryStorage(place), key)
-  const [sealer, files] = [new FileSealer(encryption.logKeyOf(log!)), [...filesIn(place)]]
+  const sealer = new FileSealer(encryption.logKeyOf(log!))
+  const files = [...filesIn(place)]
   const opened = await Promise.all(files.map(async ([name, bytes]) => (await sealer.open(name, bytes)) !== undefined))
   t.same(
     opened,

@@ -5,8 +5,7 @@ import { join } from 'node:path'
 import { Client, credentials, Metadata } from '@grpc/grpc-js'
 import t from 'tap'
 import { chainOf, listBackups, verifyChain } from '../../src/backup/catalog.js'
-import { createBackup } from '../../src/backup/create.js'
-import type { Created, CreateOptions } from '../../src/backup/create.js'
+import { createBackup, type Created, type CreateOptions } from '../../src/backup/create.js'
 import type { Manifest } from '../../src/backup/format.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
@@ -23,12 +22,10 @@ import { sstRows } from '../../src/engine/sst-export.js'
 import type { BackupRequest, BackupResponse, File } from '../../src/kvproto/generated/backup.js'
 import { APIVersion } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { keyspaceMax, storedValue, wireKey } from '../../src/rawkv/codec.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import { ExportPacer } from '../../src/backup/export/export-pacer.js'
 import { BackgroundBudget } from '../../src/common/flow/background-budget.js'
 import { tidbHostsOf } from '../../src/backup/external/tidb-hosts.js'
@@ -160,7 +157,9 @@ const putRaw = (target: Cluster, rows: readonly (readonly [Uint8Array, string, n
     }
   })
 
-const [short, medium, long] = ['s'.repeat(255), 'm'.repeat(256), 'l'.repeat(2_000)]
+const short = 's'.repeat(255)
+const medium = 'm'.repeat(256)
+const long = 'l'.repeat(2_000)
 const first = await transact({ a: '', b: short, c: medium, d: long, e: 'deleted', f: 'replaced' })
 const fullTs = await pd.tso(1)
 const second = await transact({ e: undefined, f: long, g: undefined })
@@ -461,10 +460,8 @@ await t.test("exports share the store's rate, and pause while its event loop is 
 })
 
 await t.test('karst backup', async t => {
-  const [source, target] = [
-    await startCluster({ stores: 1, dataDir: join(root, 'source'), storeConfig }),
-    await startCluster({ stores: 1 }),
-  ]
+  const source = await startCluster({ stores: 1, dataDir: join(root, 'source'), storeConfig })
+  const target = await startCluster({ stores: 1 })
   t.teardown(() => Promise.all([source.close(), target.close()]))
   const work = { concurrency: 2, bytesPerSecond: 0 }
   const create = (storage: BackupStorage, options: Partial<CreateOptions> = {}): Promise<Created> =>
@@ -541,7 +538,8 @@ await t.test('karst backup', async t => {
 
   await t.test('a value that is ingested below the base makes it unusable', async t => {
     const replaced = new DirectoryStorage(join(root, 'replaced'))
-    const [commitTs, key] = [await client.pd.tso(1), bytes('x\0\0\0key6')]
+    const commitTs = await client.pd.tso(1)
+    const key = bytes('x\0\0\0key6')
     await create(replaced)
     const rows = PackedRows.of([{ key, value: bytes('ingested') }])
     await onCluster(source, link =>

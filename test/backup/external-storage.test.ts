@@ -11,16 +11,14 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import fs, { open } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import fs, { open, type FileHandle } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { dirname, join } from 'node:path'
 import { inspect } from 'node:util'
 import t from 'tap'
 import { iterationBytesMax, loopShare } from '../../src/backup/external/loop-share.js'
 import type { S3Location } from '../../src/meta/files/external-storage.js'
-import { Identity } from '../../src/common/roles.js'
-import type { Role } from '../../src/common/roles.js'
+import { Identity, type Role } from '../../src/common/roles.js'
 import { openBackend } from '../../src/gateway/backup/locations.js'
 import type { ExternalStorage, ExternalStorages } from '../../src/kvproto/backup/storage.js'
 import type { StorageBackend } from '../../src/kvproto/generated/backup.js'
@@ -208,7 +206,8 @@ await t.test('no path leads to the data or configuration of a node', async t => 
   ])
   symlinkSync(at('moved'), at('own/raft'))
   const storages = storeStorages({ ...settings, ownFiles: ['', at('etc/key.pem')] }, at('own'), () => [])
-  const [backups, above] = [await inDirectory(storages, at('backups')), await inDirectory(storages, at(''))]
+  const backups = await inDirectory(storages, at('backups'))
+  const above = await inDirectory(storages, at(''))
   for (const [index, folder] of folders.entries()) {
     const before = readdirSync(at(folder))
     symlinkSync(at(folder), at(`backups/to-${index}`))

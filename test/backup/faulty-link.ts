@@ -3,8 +3,7 @@ import { ClusterLink } from '../../src/backup/cluster-link.js'
 import { err } from '../../src/common/result.js'
 import type { CallResult, RpcChannel } from '../../src/transport/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
-import { protocolVersion } from '../../src/wire/messages.js'
-import type { Hello, Requests, RpcName } from '../../src/wire/messages.js'
+import { protocolVersion, type Hello, type Requests, type RpcName } from '../../src/wire/messages.js'
 import { onCluster } from './kit.js'
 
 type Response = CallResult<RpcName>

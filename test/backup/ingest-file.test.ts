@@ -1,6 +1,5 @@
 /** `ingestFile` with slow stores, lost responses and splits. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { ingestFile } from '../../src/backup/ingest-file.js'
 import { Tasks } from '../../src/backup/tasks.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
@@ -14,8 +13,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import { ingestLimits } from '../../src/store/ingest/limits.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { losingResponse, noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
-import type { Fault, Sent } from './faulty-link.js'
+import { losingResponse, noResponse, onFaultyLink, underCollectedDelete, type Fault, type Sent } from './faulty-link.js'
 import { onCluster } from './kit.js'
 
 useSteadyClock()

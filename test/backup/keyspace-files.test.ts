@@ -12,8 +12,7 @@ import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { folder, karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { onFaultyLink } from './faulty-link.js'
-import type { Fault } from './faulty-link.js'
+import { onFaultyLink, type Fault } from './faulty-link.js'
 import { onCluster } from './kit.js'
 
 useSteadyClock()
@@ -41,7 +40,8 @@ async function create(name: string) {
 }
 
 await t.test('stores move a chain of backups to another number, and check it by their digests', async t => {
-  const [client, location] = [await create('chain'), folder(t)]
+  const client = await create('chain')
+  const location = folder(t)
   await cluster.client().transact(txn => txn.put('key', 'default'))
   t.match(await run('backup', 'create', location, '--hold', '1h'), { code: 0 })
   await client.transact(txn => {
@@ -85,7 +85,8 @@ await t.test('stores move a chain of backups to another number, and check it by 
 })
 
 await t.test('--replace prints how to undo it, with an encrypted location', async t => {
-  const [client, location] = [await create('shop'), folder(t)]
+  const client = await create('shop')
+  const location = folder(t)
   const keyFile = join(folder(t), 'key')
   writeFileSync(keyFile, 'ab'.repeat(32), { mode: 0o600 })
   const backup = (command: string, ...args: string[]) =>
@@ -145,7 +146,8 @@ await t.test(
 )
 
 await t.test('without a time, a removed keyspace comes back as it last was', async t => {
-  const [client, location] = [await create('logged'), folder(t)]
+  const client = await create('logged')
+  const location = folder(t)
   t.match(await run('backup', 'create', location, '--continuous'), { code: 0 })
   await client.transact(txn => txn.put('after', 'the base'))
   const last = await rowsOf('logged')

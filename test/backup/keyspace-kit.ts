@@ -1,14 +1,17 @@
 /** A site with two tenants and a log, for the tests of `karst backup restore --keyspace`. */
 import { BackupError } from '../../src/backup/errors.js'
-import { abandonKeyspace, restoreToAbandon } from '../../src/backup/keyspace/restore.js'
-import type { KeyspaceOptions, RestoredKeyspace } from '../../src/backup/keyspace/restore.js'
+import {
+  abandonKeyspace,
+  restoreToAbandon,
+  type KeyspaceOptions,
+  type RestoredKeyspace,
+} from '../../src/backup/keyspace/restore.js'
 import { fetchRegistry } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
-import { work } from '../../src/sim/disaster/site.js'
-import type { Site } from '../../src/sim/disaster/site.js'
+import { work, type Site } from '../../src/sim/disaster/site.js'
 import { addTenant, openSite } from './site-kit.js'
 
 export const at = (ts: Ts): KeyspaceOptions['to'] => ({ fromTs: ts, toTs: ts })

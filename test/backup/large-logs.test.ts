@@ -2,15 +2,12 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { LogFolder, storesAtOnce } from '../../src/backup/log/log-folder.js'
-import type { LogStorage } from '../../src/backup/log/log-folder.js'
+import { LogFolder, storesAtOnce, type LogStorage } from '../../src/backup/log/log-folder.js'
 import { surveyLog } from '../../src/backup/log/replay.js'
 import { restorableOf } from '../../src/backup/log/restorable.js'
-import { composeTs } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, type Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
-import { groupFolder, groupOf, groupSize, metaFileOf } from '../../src/logbackup/format/continuous.js'
-import type { MetaFile } from '../../src/logbackup/format/continuous.js'
+import { groupFolder, groupOf, groupSize, metaFileOf, type MetaFile } from '../../src/logbackup/format/continuous.js'
 import type { Metadata } from '../../src/kvproto/generated/backup.js'
 
 setFlagsFromString('--expose-gc')
@@ -64,7 +61,9 @@ function logOf(stores: number, seconds: number, onListed: (path: string) => void
 
 t.test('finding the restorable points takes under 25 bytes for each file', async t => {
   await restorableOf(logOf(2, 1_000))
-  const [stores, seconds, before] = [4, 10_000, usedBytes()]
+  const stores = 4
+  const seconds = 10_000
+  const before = usedBytes()
   let bytes = 0
   const log = logOf(stores, seconds, path => {
     if (path === `log/meta/${groupFolder(stores, 0)}`) bytes = (usedBytes() - before) / (stores * seconds)
@@ -74,7 +73,8 @@ t.test('finding the restorable points takes under 25 bytes for each file', async
 })
 
 t.test("a restore takes under 100 bytes for each file, and holds only some stores' names", async t => {
-  const [stores, seconds] = [8 * storesAtOnce, 256]
+  const stores = 8 * storesAtOnce
+  const seconds = 256
   const small = logOf(2, 1_000)
   await small.folder.select(small.checkpoint, at(0), at(1_000))
   const before = usedBytes()

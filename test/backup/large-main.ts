@@ -18,11 +18,15 @@ import { untilWhole } from '../e2e/kit.js'
 import { checksumOf, onCluster } from './kit.js'
 
 const { values: given } = parseArgs({ options: { mib: { type: 'string' }, 'value-bytes': { type: 'string' } } })
-const [mib, valueBytes] = [Number(given.mib ?? 200), Number(given['value-bytes'] ?? 1_000)]
+const mib = Number(given.mib ?? 200)
+const valueBytes = Number(given['value-bytes'] ?? 1_000)
 assert.ok(mib > 0 && valueBytes >= 2, '--mib and --value-bytes take positive numbers')
 const rowName = (index: number): string => `row/${String(index).padStart(10, '0')}`
 const rowCount = Math.ceil((mib * 2 ** 20) / (valueBytes + rowName(0).length))
-const [rowsPerTxn, writers, accounts, opening] = [100, 16, 200, 1_000]
+const rowsPerTxn = 100
+const writers = 16
+const accounts = 200
+const opening = 1_000
 // Accounts lie among the rows, so that a transfer spans regions.
 const accountName = (index: number): string => `${rowName(Math.floor((index * rowCount) / accounts))}/account${index}`
 const folder = mkdtempSync(join(tmpdir(), 'karst-backup-'))
@@ -85,7 +89,8 @@ async function load(client: KarstClient): Promise<void> {
   await Promise.all(
     Array.from({ length: writers }, async () => {
       while (next < rowCount) {
-        const [first, end] = [next, (next = Math.min(next + rowsPerTxn, rowCount))]
+        const first = next
+        const end = (next = Math.min(next + rowsPerTxn, rowCount))
         // Hex digits compress to about half.
         const values = Buffer.from(randomBytes(Math.ceil((rowsPerTxn * valueBytes) / 2)).toString('hex'))
         await client.transact(txn => {
@@ -99,7 +104,9 @@ async function load(client: KarstClient): Promise<void> {
 
 const transfer = (client: KarstClient): Promise<void> =>
   client.transact(async txn => {
-    const [payer, step, amount] = [randomInt(accounts), randomInt(1, accounts), randomInt(1, 50)]
+    const payer = randomInt(accounts)
+    const step = randomInt(1, accounts)
+    const amount = randomInt(1, 50)
     for (const [name, change] of [
       [accountName(payer), -amount],
       [accountName((payer + step) % accounts), amount],

@@ -37,7 +37,8 @@ const beside = (
 ): Promise<string[]> =>
   onCluster(cluster, async link => {
     const storage = new DirectoryStorage(folder(t))
-    const [write, earlyTs] = [storage.write.bind(storage), await link.pd.tso(1)]
+    const write = storage.write.bind(storage)
+    const earlyTs = await link.pd.tso(1)
     storage.write = async (path, bytes) => {
       await write(path, bytes)
       if (!path.endsWith('plan.json')) return

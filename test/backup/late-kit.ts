@@ -20,11 +20,9 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'
 import { keyspacesOf } from '../../src/meta/keyspaces.js'
 import { keyspaceMax } from '../../src/rawkv/codec.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import type { Requests } from '../../src/wire/messages.js'
-import { onFaultyLink } from './faulty-link.js'
-import type { Fault } from './faulty-link.js'
+import { onFaultyLink, type Fault } from './faulty-link.js'
 import { onCluster } from './kit.js'
 import { LogMaker } from './log-kit.js'
 
@@ -63,7 +61,8 @@ async function backUpSource(t: Test) {
   await onCluster(source, link =>
     createBackup(link, storage, { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test' }),
   )
-  const [startTs, commitTs] = [await from.pd.tso(1), await from.pd.tso(1)]
+  const startTs = await from.pd.tso(1)
+  const commitTs = await from.pd.tso(1)
   await log.flush(1, [
     { key: encodeBytes(utf8('x\0\0\0logged')), startTs, commitTs, isDelete: false, value: utf8('v') },
   ])

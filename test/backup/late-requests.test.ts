@@ -1,6 +1,5 @@
 /** Once a restore has ended, no request of an earlier command, or an earlier attempt of its own, changes the cluster. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { forgetRestore } from '../../src/backup/abandon.js'
 import type { ClusterLink } from '../../src/backup/cluster-link.js'
 import { fetchRegistry } from '../../src/backup/registry.js'
@@ -16,19 +15,15 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { err } from '../../src/common/result.js'
 import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
-import { PdUnavailableError } from '../../src/pd/api.js'
-import type { PdClient } from '../../src/pd/api.js'
+import { PdUnavailableError, type PdClient } from '../../src/pd/api.js'
 import { keyspaceMax } from '../../src/rawkv/codec.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { noResponse, onFaultyLink, underCollectedDelete } from './faulty-link.js'
-import type { Fault, Sent } from './faulty-link.js'
+import { noResponse, onFaultyLink, underCollectedDelete, type Fault, type Sent } from './faulty-link.js'
 import { checksumOf, onCluster, pastClosure } from './kit.js'
-import { markOther, other, putEtcd, remove, rule, startSource, unimplemented, work } from './late-kit.js'
-import type { Command } from './late-kit.js'
+import { markOther, other, putEtcd, remove, rule, startSource, unimplemented, work, type Command } from './late-kit.js'
 
 useSteadyClock()
 const { source, storage, restore, toPoint, abandon, fill, abandonFill, interrupt, halfFilled, disabled } =
@@ -227,7 +222,8 @@ await t.test('a write stays void if its store loses the leadership and regains i
   const leadAt = (index: number) => (cluster: Cluster) =>
     onCluster(cluster, link =>
       waitFor('the transfer', patienceMs, async () => {
-        const [key, toStoreId] = [encodeBytes(utf8('r\0\0\0raw')), cluster.stores[index]!.storeId as never]
+        const key = encodeBytes(utf8('r\0\0\0raw'))
+        const toStoreId = cluster.stores[index]!.storeId as never
         if ((await link.leaderOf(key)).storeId === toStoreId) return true
         await link.call('TransferLeader', 'idempotentWrite', key, context => ({ context, toStoreId })).catch(String)
         return undefined

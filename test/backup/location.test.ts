@@ -4,25 +4,23 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path'
 import t from 'tap'
 import { chainOf, verifyChain } from '../../src/backup/catalog.js'
-import { createBackup } from '../../src/backup/create.js'
-import type { Created, CreateOptions } from '../../src/backup/create.js'
+import { createBackup, type Created, type CreateOptions } from '../../src/backup/create.js'
 import { BackupError } from '../../src/backup/errors.js'
-import { restoreBackup } from '../../src/backup/restore.js'
-import type { Restored } from '../../src/backup/restore.js'
+import { restoreBackup, type Restored } from '../../src/backup/restore.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { openStorage } from '../../src/backup/storage/open.js'
 import type { Ts } from '../../src/common/ids.js'
 import { limits } from '../../src/common/flow/limits.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { isolateProcess, S3Server } from './s3-server.js'
 
 isolateProcess()
 useSteadyClock()
-const [old, fresh] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
+const old = await startCluster({ stores: 1 })
+const fresh = await startCluster({ stores: 1 })
 t.teardown(() => Promise.all([old.close(), fresh.close()]))
 const root = t.testdir()
 const work = { concurrency: 1, bytesPerSecond: 0 }
@@ -155,7 +153,8 @@ await t.test('an incremental backup reads large values a page at a time', async 
     await client.transact(txn => {
       txn.put(`large${index}`, Buffer.alloc(valueBytes, index))
     })
-  let [moved, stepMax] = [0, 0]
+  let moved = 0
+  let stepMax = 0
   const onProgress: CreateOptions['onProgress'] = ({ bytes }) => {
     ;[moved, stepMax] = [bytes, Math.max(stepMax, bytes - moved)]
   }

@@ -1,22 +1,24 @@
 /** What `list`, `verify`, `prune` and a restore conclude from the files of a location, also when some of them are away. */
 import t from 'tap'
 import { listBackups, manifestPath, nameOf } from '../../src/backup/catalog.js'
-import { BackupFolder } from '../../src/backup/format.js'
-import type { Manifest } from '../../src/backup/format.js'
+import { BackupFolder, type Manifest } from '../../src/backup/format.js'
 import { checkOwner, writeIdentity } from '../../src/backup/location.js'
-import { readLogs, summarizeLog } from '../../src/backup/points/intervals.js'
-import type { LogSummary } from '../../src/backup/points/intervals.js'
+import { readLogs, summarizeLog, type LogSummary } from '../../src/backup/points/intervals.js'
 import { surveyLog } from '../../src/backup/log/replay.js'
-import { prune } from '../../src/backup/prune.js'
-import type { Pruned } from '../../src/backup/prune.js'
+import { prune, type Pruned } from '../../src/backup/prune.js'
 import { choosePoint } from '../../src/backup/points/choose-point.js'
 import { EncryptedStorage } from '../../src/backup/storage/encrypted.js'
 import { verifyLocation } from '../../src/backup/verify.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
-import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
-import type { MetaFile } from '../../src/logbackup/format/continuous.js'
+import {
+  dataPathOf,
+  encodeCheckpoint,
+  metaPathsOf,
+  nextMetaFile,
+  type MetaFile,
+} from '../../src/logbackup/format/continuous.js'
 import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
 import { LogMaker } from './log-kit.js'
 import { at, backUp, MemoryStorage, startMs } from './memory-location.js'
@@ -358,14 +360,16 @@ async function longLog(seconds: number, from: number, to: number, isFlat = false
 
 await t.test('ten times as many files outside the interval at most double the listing and the names held', async t => {
   const measure = async (outside: number): Promise<Record<string, number>> => {
-    const [from, to] = [outside / 2, outside / 2 + 250]
+    const from = outside / 2
+    const to = outside / 2 + 250
     const storage = await longLog(outside + 250, from, to)
     for (let second = 1; second < from; second += 100) await backUp(storage, second, logName)
     const { files, held } = await survey(storage, at(to))
     t.equal(files, 500)
     return { ...storage.listed, held }
   }
-  const [few, many] = [await measure(500), await measure(5_000)]
+  const few = await measure(500)
+  const many = await measure(5_000)
   for (const [name, count] of Object.entries(many)) t.ok(count <= 2 * few[name]!, `${name}: ${few[name]} and ${count}`)
 })
 

@@ -5,12 +5,16 @@ import { backupFolders, manifestPath, nameOf } from '../../src/backup/catalog.js
 import type { Manifest } from '../../src/backup/format.js'
 import type { Destruction } from '../../src/backup/log/destructions.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
-import { regionId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { regionId, type Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import type { InexactSpan } from '../../src/kvproto/generated/backup.js'
-import { dataPathOf, encodeCheckpoint, metaPathsOf, nextMetaFile } from '../../src/logbackup/format/continuous.js'
-import type { MetaFile } from '../../src/logbackup/format/continuous.js'
+import {
+  dataPathOf,
+  encodeCheckpoint,
+  metaPathsOf,
+  nextMetaFile,
+  type MetaFile,
+} from '../../src/logbackup/format/continuous.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
 import { LogFileWriter } from '../../src/logbackup/format/log-file.js'
 import { encodeMetadata } from '../../src/logbackup/format/metadata.js'
@@ -52,10 +56,8 @@ export class LogMaker {
     const path = this.isFlat ? grouped.replace(/\/.*\//, '/') : grouped
     const times = [...changes.map(({ commitTs }) => commitTs), ...destructions.map(({ ts }) => ts as Ts)]
     times.push(...inexactSpans.flatMap(({ fromTs, untilTs }) => [fromTs as Ts, untilTs as Ts]))
-    const [minTs, maxTs] = [
-      times.reduce((low, ts) => (ts < low ? ts : low)),
-      times.reduce((high, ts) => (ts > high ? ts : high)),
-    ]
+    const minTs = times.reduce((low, ts) => (ts < low ? ts : low))
+    const maxTs = times.reduce((high, ts) => (ts > high ? ts : high))
     const metadata = encodeMetadata({
       fileGroups: changes.length > 0 ? [{ ...group, path }] : [],
       destructions,

@@ -5,8 +5,7 @@ import { BackupFolder } from '../../src/backup/format.js'
 import { sumDigests } from '../../src/backup/key-digest.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { composeTs } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, type Ts } from '../../src/common/ids.js'
 
 export const startMs = Date.UTC(2020, 0, 1)
 /** The last timestamp of a second's first millisecond. */

@@ -7,8 +7,7 @@ import { fromUtf8, textKey, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
-import { entriesOf } from '../../src/logbackup/format/entries.js'
-import type { LoggedChange } from '../../src/logbackup/format/entries.js'
+import { entriesOf, type LoggedChange } from '../../src/logbackup/format/entries.js'
 import { scopesMax } from '../../src/logbackup/format/log-file.js'
 import { keyspaceRanges } from '../../src/meta/keyspaces.js'
 import { storageOf } from '../../src/sim/disaster/backup.js'
@@ -18,7 +17,8 @@ import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { LogMaker } from './log-kit.js'
 
-const [baseTs, toTs] = [1_000n as Ts, 1_090n as Ts]
+const baseTs = 1_000n as Ts
+const toTs = 1_090n as Ts
 
 t.test('the newest change of each key is written last, in any number of passes and after any interruption', async t => {
   const random = new SimRandom(seed, 'ordered replay')
@@ -27,7 +27,8 @@ t.test('the newest change of each key is written last, in any number of passes a
     const maker = new LogMaker('', '1', baseTs, files)
     const changes = Array.from({ length: 100 }, (_, at): LoggedChange => {
       const key = encodeBytes(utf8(`x\0\0${random.pick(['\x01', '\x01', '\x02'])!}${random.below(12)}`))
-      const [commitTs, isDelete] = [(baseTs + BigInt(at + 1)) as Ts, random.chance(0.3)]
+      const commitTs = (baseTs + BigInt(at + 1)) as Ts
+      const isDelete = random.chance(0.3)
       return { key, startTs: baseTs, commitTs, isDelete, value: utf8(isDelete ? '' : String(at)) }
     })
     const lateness = random.pick([5, 30, 200])!

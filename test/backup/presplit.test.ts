@@ -17,7 +17,8 @@ async function run(statusOf: (regionId: number) => string, failing: object = {})
   })
   const totals = { bytes: files.length * fileBytes, storedBytes: files.length * fileBytes }
   const piece = { groups: [{ ...files[0], ...totals }], read: async () => files } as unknown as Piece
-  let [regions, polled] = [0, 0]
+  let regions = 0
+  let polled = 0
   const router = {
     nowMs: 0,
     async call(_name: string, _place: unknown, make: (context: unknown, route: unknown) => { keys: unknown[] }) {

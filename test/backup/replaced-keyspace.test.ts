@@ -120,7 +120,8 @@ await t.test('nobody gets a lock of a replaced keyspace while its earlier holder
     [3, 1, () => site.operate('undo', ({ pd }) => pd.changeKeyspace({ action: 'exchange', name: 'shop', id: 1 }))],
   ]
   for (const [from, to, replace] of ways) {
-    const [name, ttlMs] = [`leader-${from}`, 600_000]
+    const name = `leader-${from}`
+    const ttlMs = 600_000
     const { signal } = (await apps[from]!(client => client.lock(name, { ttlMs }))) as Lock
     let isLost = false
     signal.addEventListener('abort', () => (isLost = true))

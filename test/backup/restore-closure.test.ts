@@ -10,8 +10,7 @@ import { err } from '../../src/common/result.js'
 import { Closure } from '../../src/meta/closure.js'
 import { restoreRecordKey } from '../../src/meta/files/restore-record.js'
 import { putOp } from '../../src/pd/etcd/operations.js'
-import { work } from '../../src/sim/disaster/site.js'
-import type { Site } from '../../src/sim/disaster/site.js'
+import { work, type Site } from '../../src/sim/disaster/site.js'
 import { RegistryCopy } from '../../src/tenancy/store/registry-copy.js'
 import { at, atBase, atPoint, breakDownloads, openShop, problemsOf, rowsOf } from './keyspace-kit.js'
 import { lastingClient, openSite } from './site-kit.js'
@@ -31,7 +30,8 @@ await t.test(
   'an application is refused until the restore is complete, also after restarts and a rebuild of PD',
   async t => {
     const target = await openSite(source)
-    const [app, neighbour] = [lastingClient(target, undefined, 1), lastingClient(target, undefined, 9)]
+    const app = lastingClient(target, undefined, 1)
+    const neighbour = lastingClient(target, undefined, 9)
     await interrupt(target, { name: base })
     for (const call of calls) t.match(await app(call), closed)
     for (const call of calls) t.notOk((await neighbour(call)) instanceof Error)

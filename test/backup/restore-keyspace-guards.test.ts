@@ -6,8 +6,7 @@ import { restoreKeyspace, restoreToAbandon } from '../../src/backup/keyspace/res
 import { toHex } from '../../src/common/encoding/bytes.js'
 import { unfinishedRestores } from '../../src/meta/keyspace-restores.js'
 import { keyspaceRanges, keyspacesOf } from '../../src/meta/keyspaces.js'
-import { work } from '../../src/sim/disaster/site.js'
-import type { Site } from '../../src/sim/disaster/site.js'
+import { work, type Site } from '../../src/sim/disaster/site.js'
 import { RegistryService } from '../../src/tenancy/pd/registry-service.js'
 import { gatedChanges } from '../../src/tenancy/store/keyspace-feeds.js'
 import {
@@ -43,7 +42,8 @@ await t.test(
     }
     await site.startLog()
     await site.takeBase()
-    const [start, end] = [Uint8Array.of(0x78, 0, 0, 255), Uint8Array.of(0x78, 0, 1, 0)]
+    const start = Uint8Array.of(0x78, 0, 0, 255)
+    const end = Uint8Array.of(0x78, 0, 1, 0)
     await site.use('high', client => client.destroyRange({ start, end }, 20_000))
     await write(site, { b: 'later' }, 'high')
     await site.catchUp()
@@ -121,7 +121,9 @@ await t.test('the original is opened again if PD and a store fail between its cl
     const { site, base } = await openShop()
     const { world } = site
     const options = { ...shop, name: base, replaces: true }
-    const [command, member, store] = [world.addGuest('restore'), world.pdHosts[0]!.node, world.storeHosts[2]!.node]
+    const command = world.addGuest('restore')
+    const member = world.pdHosts[0]!.node
+    const store = world.storeHosts[2]!.node
     world.spawn(
       command,
       async ({ pd }, env) => void (await restoreKeyspace(site.linkOf(pd, env), site.storage, options)),
@@ -146,7 +148,8 @@ await t.test('a resumed replacement opens the original until its last step', asy
   const { world } = site
   const options = { ...shop, name: base, replaces: true }
   const original = (): string => keyspacesOf(stateOf(site).registry).byId(1)!.state
-  const [command, member] = [world.addGuest('restore'), world.pdHosts[0]!.node]
+  const command = world.addGuest('restore')
+  const member = world.pdHosts[0]!.node
   world.spawn(command, async ({ pd }, env) => void (await restoreKeyspace(site.linkOf(pd, env), site.storage, options)))
   while (original() === 'enabled') await world.pass(0.1)
   command.kill('kill -9')
@@ -172,7 +175,9 @@ await t.test('a resumed replacement opens the original until its last step', asy
 
 await t.test('an exchange tells long names apart, which are cut in the name of a replaced keyspace', async t => {
   const site = await openSite()
-  const [short, long, alone] = ['s'.repeat(36), `${'s'.repeat(36)}-eu`, 'a'.repeat(40)]
+  const short = 's'.repeat(36)
+  const long = `${'s'.repeat(36)}-eu`
+  const alone = 'a'.repeat(40)
   for (const name of [short, long, alone]) {
     await site.create(name)
     await write(site, { owner: name }, name)

@@ -204,7 +204,9 @@ await t.test('a backup that was running when a keyspace was replaced has the ori
 
 /** A link whose requests to PD and to the regions fail from the given one on, as if the command had been killed there. */
 function dyingAt(link: ClusterLink, life: { left: number }): ClusterLink {
-  const [call, callPd, forRestore] = [link.call.bind(link), link.callPd.bind(link), link.forRestore.bind(link)]
+  const call = link.call.bind(link)
+  const callPd = link.callPd.bind(link)
+  const forRestore = link.forRestore.bind(link)
   const step = (): void => {
     if (--life.left < 0) throw new Error('killed')
   }
@@ -225,7 +227,8 @@ await t.test('a restore is resumed after a kill at any request, also by a rebuil
     recordMs: 0,
   }
   const app = lastingClient(site, undefined, 1)
-  let [kills, isRebuilt] = [0, false]
+  let kills = 0
+  let isRebuilt = false
   while ((await app(rowsOf)) === atEnd) {
     const life = { left: ++kills }
     const outcome = await site.operate('restore', link =>

@@ -10,8 +10,7 @@ import { createBackup } from '../../src/backup/create.js'
 import { readLogs, summarizeLog } from '../../src/backup/points/intervals.js'
 import { prune } from '../../src/backup/prune.js'
 import { restoreBackup } from '../../src/backup/restore.js'
-import { restorePoint } from '../../src/backup/restore-point.js'
-import type { PointOptions, RestoredPoint } from '../../src/backup/restore-point.js'
+import { restorePoint, type PointOptions, type RestoredPoint } from '../../src/backup/restore-point.js'
 import { prefixRange } from '../../src/backup/spaces.js'
 import type { BackupStorage } from '../../src/backup/storage/api.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
@@ -20,8 +19,7 @@ import { verifyLocation } from '../../src/backup/verify.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { gcPauseOwners } from '../../src/meta/files/gc-pause.js'
-import { physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { physicalOf, type Ts } from '../../src/common/ids.js'
 import type { LoggedChange } from '../../src/logbackup/format/entries.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -45,7 +43,8 @@ t.teardown(async () => {
   rmSync(root, { recursive: true })
 })
 const work = { concurrency: 2, bytesPerSecond: 0 }
-const [from, to] = [source.client(), target.client()]
+const from = source.client()
+const to = target.client()
 const location = join(root, 'location')
 const storage = new DirectoryStorage(location)
 const wire = (keyspace: number, name: string): Uint8Array => utf8(`x\0\0${String.fromCharCode(keyspace)}${name}`)
@@ -92,10 +91,8 @@ await log.flush(1, await commit({ a: 'in the base and in the log' }))
 const before = await now()
 const firstBase = await backUp(false)
 const atBase = await mark()
-const [put, deleted] = [
-  await commit({ a: '1', long: 'v'.repeat(5_000), medium: 'v'.repeat(300), empty: '' }),
-  await commit({ gone: null, a: '2' }),
-]
+const put = await commit({ a: '1', long: 'v'.repeat(5_000), medium: 'v'.repeat(300), empty: '' })
+const deleted = await commit({ gone: null, a: '2' })
 // The newer change of a key comes in the earlier file, and one change comes twice.
 const [, deletedData] = await log.flush(1, [...(await commit({ b: '1' })), ...deleted])
 const [putMeta] = await log.flush(2, [...put, ...deleted.map(one => ({ ...one, startTs: put[0]!.startTs }))])

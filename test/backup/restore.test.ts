@@ -3,15 +3,11 @@ import assert from 'node:assert/strict'
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { abandonRestore, forgetRestore } from '../../src/backup/abandon.js'
-import type { Abandoned } from '../../src/backup/abandon.js'
+import { abandonRestore, forgetRestore, type Abandoned } from '../../src/backup/abandon.js'
 import { chainOf } from '../../src/backup/catalog.js'
-import { createBackup } from '../../src/backup/create.js'
-import type { Created, CreateOptions } from '../../src/backup/create.js'
-import { dataName } from '../../src/backup/format.js'
-import type { FileKind } from '../../src/backup/format.js'
-import { restoreBackup } from '../../src/backup/restore.js'
-import type { Restored, RestoreOptions } from '../../src/backup/restore.js'
+import { createBackup, type Created, type CreateOptions } from '../../src/backup/create.js'
+import { dataName, type FileKind } from '../../src/backup/format.js'
+import { restoreBackup, type Restored, type RestoreOptions } from '../../src/backup/restore.js'
 import { RestoreState } from '../../src/backup/restore-state.js'
 import { prefixRange } from '../../src/backup/spaces.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
@@ -22,8 +18,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { restoreRecordKey } from '../../src/meta/files/restore-record.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { keyspaceMax, sharedSpace, storedValue } from '../../src/rawkv/codec.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { karst, serve } from '../cli/kit.js'
 import { isLong } from '../long.js'
@@ -31,12 +26,14 @@ import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster, pastClosure } from './kit.js'
 
 useSteadyClock()
-const [source, target] = [await startCluster({ stores: 1 }), await startCluster({ stores: 1 })]
+const source = await startCluster({ stores: 1 })
+const target = await startCluster({ stores: 1 })
 t.teardown(() => Promise.all([source.close(), target.close()]))
 const root = t.testdir()
 const work = { concurrency: 1, bytesPerSecond: 0 }
 const at = (name: string): DirectoryStorage => new DirectoryStorage(join(root, name))
-const [from, to] = [source.client(), target.client()]
+const from = source.client()
+const to = target.client()
 const records = target.client({ keyspace: keyspaceMax }).raw
 
 const create = (cluster: Cluster, storage: DirectoryStorage, options: Partial<CreateOptions> = {}): Promise<Created> =>
@@ -209,7 +206,8 @@ await t.test('a change during a restore fails it', async t => {
   /** At the commit timestamp of a step, where only the value or the key tells it from the backup's rows. */
   const ingest = (key: string, step: bigint) => () =>
     onCluster(target, async link => {
-      const [wire, record] = [utf8(`x\0\0\0${key}`), await new RestoreState(link).read()]
+      const wire = utf8(`x\0\0\0${key}`)
+      const record = await new RestoreState(link).read()
       const rest = {
         commitTs: (BigInt(record!.firstTs) + step) as Ts,
         rows: PackedRows.of([{ key: wire, value: utf8('other') }]),

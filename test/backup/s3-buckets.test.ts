@@ -65,7 +65,8 @@ await t.test('a backup and a log work under a policy that denies every put witho
 
 await t.test('under that policy a repeated write succeeds, and a replacement names the policy', async t => {
   s3.requiresCondition = true
-  const [one, two] = [Buffer.from('one'), Buffer.from('two')]
+  const one = Buffer.from('one')
+  const two = Buffer.from('two')
   for (const storage of [await open('plain'), new EncryptedStorage(await open('encrypted'), randomBytes(32))]) {
     s3.requiresCondition = true
     await storage.write('file', one)

@@ -10,8 +10,7 @@ import { dataName } from '../../src/backup/format.js'
 import { openStorage } from '../../src/backup/storage/open.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { karst, type Run } from '../cli/kit.js'
 import { checksumOf } from './kit.js'
 import { checkMinio } from './s3-minio.js'
 import { checkProtectedBucket } from './s3-protected.js'
@@ -32,17 +31,13 @@ async function expectRun(code: number, text: RegExp, args: readonly string[], ov
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'karst-s3-source-'))
-const [source, target] = [
-  await startCluster({ stores: 1, dataDir: join(folder, 'source') }),
-  await startCluster({ stores: 1 }),
-]
+const source = await startCluster({ stores: 1, dataDir: join(folder, 'source') })
+const target = await startCluster({ stores: 1 })
 try {
   await weed.start()
   const storage = await openStorage(location, { environment, retryMs: 10_000 })
-  const [from, to] = [
-    ['--pd', source.pdAddresses.join()],
-    ['--pd', target.pdAddresses.join()],
-  ]
+  const from = ['--pd', source.pdAddresses.join()]
+  const to = ['--pd', target.pdAddresses.join()]
   const client = source.client()
   for (let index = 0; index < 16; index++)
     await client.transact(txn => {

@@ -16,16 +16,16 @@ import { karst } from '../cli/kit.js'
 import { checksumOf, onCluster } from './kit.js'
 import { condaProgram } from './seaweed.js'
 
-const [bucket, location, region] = ['versioned', 's3://versioned/karst', 'us-east-1']
+const bucket = 'versioned'
+const location = 's3://versioned/karst'
+const region = 'us-east-1'
 const work = { concurrency: 2, bytesPerSecond: 0 }
 const options = { ...work, isIncremental: false, holdMs: 0, karstVersion: 'test', usesNodeCredentials: false }
 
 export async function checkMinio(folder: string): Promise<void> {
   const program = process.env['KARST_MINIO'] ?? condaProgram(['minio-server'], 'minio')
-  const [source, target] = [
-    await startCluster({ stores: 1, dataDir: join(folder, 'minio-source') }),
-    await startCluster({ stores: 1 }),
-  ]
+  const source = await startCluster({ stores: 1, dataDir: join(folder, 'minio-source') })
+  const target = await startCluster({ stores: 1 })
   const address = `127.0.0.1:${(await loopbackPorts([0]))[0]}`
   const credentials = { accessKeyId: 'test', secretAccessKey: randomBytes(16).toString('hex') }
   const server = spawn(program, ['server', '--quiet', '--address', address, join(folder, 'minio')], {

@@ -6,8 +6,7 @@ import { once } from 'node:events'
 import { mkdirSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { proxyFor } from '../../src/runtime/aws/proxies.js'
@@ -51,10 +50,8 @@ function startProxy(server: http.Server | https.Server): Promise<number> {
   })
   return listen(server)
 }
-const [proxyPort, tlsProxyPort] = [
-  await startProxy(http.createServer()),
-  await startProxy(https.createServer(identity)),
-]
+const proxyPort = await startProxy(http.createServer())
+const tlsProxyPort = await startProxy(https.createServer(identity))
 
 const storages = storeStorages({ allowedLocations: [], usesNodeCredentials: false, ownFiles: [] }, undefined, () => [])
 const bytes = Buffer.alloc(300_000, 'abcdefg')
@@ -101,7 +98,8 @@ await t.test('a private CA is trusted where BR or Node would trust it', async t 
 })
 
 await t.test('a CA that is installed later is trusted without a restart', async t => {
-  const [endpoint, variables] = [`https://127.0.0.1:${tlsPort}`, { SSL_CERT_FILE: join(folder, 'later.pem') }]
+  const endpoint = `https://127.0.0.1:${tlsPort}`
+  const variables = { SSL_CERT_FILE: join(folder, 'later.pem') }
   let nowMs = performance.now()
   t.capture(performance, 'now', () => nowMs)
   const fails = (what: string) => t.rejects(roundTrip(endpoint, variables), { message: /certificate/ }, what)
@@ -115,7 +113,8 @@ await t.test('a CA that is installed later is trusted without a restart', async 
 
 await t.test("an open location follows a rotation of the credentials in the node's profile", async t => {
   const file = join(folder, 'credentials')
-  let [validKey, nowMs] = ['', performance.now()]
+  let validKey = ''
+  let nowMs = performance.now()
   t.capture(performance, 'now', () => nowMs)
   const rotate = (key: string): void =>
     writeFileSync(file, `[default]\naws_access_key_id = ${(validKey = key)}\naws_secret_access_key = s3cret\n`)

@@ -12,17 +12,15 @@ import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { PageShell } from '../docs/page-shell.js'
 import { checksumOf } from './kit.js'
-import { condaProgram } from './seaweed.js'
-import type { Seaweed } from './seaweed.js'
+import { condaProgram, type Seaweed } from './seaweed.js'
 
 const page = 'operate/bucket.md'
-const [bucket, location] = ['my-bucket', 's3://my-bucket/karst']
+const bucket = 'my-bucket'
+const location = 's3://my-bucket/karst'
 
 export async function checkProtectedBucket(weed: Seaweed, folder: string): Promise<void> {
-  const [source, target] = [
-    await startCluster({ stores: 2, dataDir: join(folder, 'logged') }),
-    await startCluster({ stores: 1 }),
-  ]
+  const source = await startCluster({ stores: 2, dataDir: join(folder, 'logged') })
+  const target = await startCluster({ stores: 1 })
   const open = (name: string, credentials: Seaweed['credentials']): PageShell =>
     new PageShell({
       folder: join(folder, name),

@@ -4,8 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -230,7 +229,8 @@ export class S3Server {
   }
 
   #list(query: URLSearchParams): Reply {
-    const [prefix, token] = [query.get('prefix') ?? '', query.get('continuation-token')]
+    const prefix = query.get('prefix') ?? ''
+    const token = query.get('continuation-token')
     // Tokens are opaque, and may have characters that XML and URLs escape.
     const [, position] = token === null ? ['', '0'] : (/^1\/a\+b=&<'(\d+)$/.exec(token) ?? [])
     if (position === undefined)

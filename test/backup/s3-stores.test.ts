@@ -22,8 +22,7 @@ import { karst } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { checksumOf, onCluster } from './kit.js'
 import { documentedPermissions } from './s3-permissions.js'
-import { bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
-import type { Seen } from './s3-server.js'
+import { bucket, errorReply, isolateProcess, S3Server, type Seen } from './s3-server.js'
 
 isolateProcess()
 useSteadyClock()
@@ -72,10 +71,8 @@ await t.test("s3:GetObject is enough to tell BR's raw files from its transaction
 })
 
 await t.test('karst backup', async t => {
-  const [source, target] = [
-    await startCluster({ stores: 1, dataDir: join(root, 'source') }),
-    await startCluster({ stores: 1, dataDir: join(root, 'target') }),
-  ]
+  const source = await startCluster({ stores: 1, dataDir: join(root, 'source') })
+  const target = await startCluster({ stores: 1, dataDir: join(root, 'target') })
   t.teardown(() => Promise.all([source.close(), target.close()]))
   await source.client().transact(txn => {
     for (let at = 0; at < 100; at++) txn.put(`key${at}`, randomBytes(10_000))

@@ -9,8 +9,7 @@ import { openStorage } from '../../src/backup/storage/open.js'
 import { S3Storage } from '../../src/backup/storage/s3.js'
 import { karst } from '../cli/kit.js'
 import { isLong } from '../long.js'
-import { bucket, errorReply, isolateProcess, S3Server } from './s3-server.js'
-import type { Fault } from './s3-server.js'
+import { bucket, errorReply, isolateProcess, S3Server, type Fault } from './s3-server.js'
 
 isolateProcess()
 const server = await S3Server.start()
@@ -241,7 +240,8 @@ await t.test('a new object replaces no other, and is written without the conditi
     [400, 'InvalidRequest'],
     [501, 'NotImplemented'],
   ] as const) {
-    const [other, before] = [(await open()) as S3Storage, server.seen.length]
+    const other = (await open()) as S3Storage
+    const before = server.seen.length
     server.fault = ({ request }, usual) => (request.headers['if-none-match'] ? errorReply(status, code) : usual)
     for (const name of ['a', 'b']) await other.write(`${status}${code}${name}`, Buffer.from('one'), undefined, true)
     t.same([server.seen.length - before, String(await s3.read(`${status}${code}a`))], [3, 'one'])
@@ -252,7 +252,8 @@ await t.test('objects are deleted 1,000 at a time, or singly if the server canno
   const deleteAll = async (count: number): Promise<unknown[]> => {
     const paths = Array.from({ length: count }, (_, at) => `a&b/${at}`)
     for (const path of paths) server.objects.set(`karst/${path}`, bytes)
-    const [refused, before] = [[] as string[], server.seen.length]
+    const refused = [] as string[]
+    const before = server.seen.length
     await (await open()).delete(paths, ({ message }) => refused.push(message))
     const requests = server.seen.slice(before).filter(({ action }) => action.startsWith('delete'))
     return [[...server.objects.keys()], refused.length, requests.length]

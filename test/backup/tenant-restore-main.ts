@@ -23,8 +23,7 @@ import { findKeyspace } from '../../src/client/keyspace-names.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { physicalOf } from '../../src/common/ids.js'
 import { parseBytes } from '../../src/config/units.js'
-import { connect } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
+import { connect, type KarstClient } from '../../src/index.js'
 import { quietLog } from '../../src/runtime/process/logging.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -39,7 +38,11 @@ const { values: flags } = parseArgs({
     'only-tenant': { type: 'boolean', default: false },
   },
 })
-const [valueBytes, rowsPerFile, closedMsMax, accounts, largeRows] = [1_000, 16_384, 15_000, 8, 12_000]
+const valueBytes = 1_000
+const rowsPerFile = 16_384
+const closedMsMax = 15_000
+const accounts = 8
+const largeRows = 12_000
 const rowCount = Math.ceil(parseBytes(flags.size)! / 1_024)
 
 interface SiteCheck {
@@ -55,7 +58,8 @@ if (given !== undefined) process.disconnect?.()
 const root = mkdtempSync(join(tmpdir(), 'karst-tenant-restore-'))
 const location = given?.location ?? join(root, 'location')
 const ca = await new TestAuthority(root).create()
-const [node, tls] = [await ca.issue('node'), { shop: await ca.issue('shop'), bank: await ca.issue('bank') }]
+const node = await ca.issue('node')
+const tls = { shop: await ca.issue('shop'), bank: await ca.issue('bank') }
 const startedMs = performance.now()
 /** Prints the time since the start, and the CPU time of this process. */
 function say(text: string): void {
@@ -128,8 +132,10 @@ async function change(shop: KarstClient, versions: Versions, forMs: number): Pro
 }
 
 async function compare(site: Site, versions: Versions, what: string): Promise<void> {
-  const [shop, bank] = [await site.open('shop'), await site.open('bank')]
-  let [row, count] = [0, 0]
+  const shop = await site.open('shop')
+  const bank = await site.open('bank')
+  let row = 0
+  let count = 0
   for await (const { key, value } of shop.snapshot().scan()) {
     while (versions[row]! < 0) row++
     if (!Buffer.from(keyOf(row)).equals(key) || !valueOf(row, versions[row]!).equals(value))
@@ -155,7 +161,8 @@ async function startNeighbour(site: Site): Promise<() => Promise<void>> {
   const watch = bank.watch({ prefix: 'count', from: await bank.pd.tso(1) })
   const state = { count: 0, lastCount: Infinity, slowestMs: 0 }
   const transfer = async (): Promise<void> => {
-    const [sentMs, payer] = [performance.now(), randomInt(accounts)]
+    const sentMs = performance.now()
+    const payer = randomInt(accounts)
     await bank.transact(
       async txn => {
         for (const [account, amount] of [[payer, -5] as const, [(payer + 1) % accounts, 5] as const]) {
@@ -225,7 +232,8 @@ async function startLarge(site: Site): Promise<{ sayLag: (when: string) => void;
 /** Reads a row every 20 ms, and connects again after an error. @returns the longest time between two reads that succeeded */
 async function longestGapMs(site: Site, isOver: () => boolean): Promise<number> {
   let client: KarstClient | undefined
-  let [lastMs, gapMs] = [performance.now(), 0]
+  let lastMs = performance.now()
+  let gapMs = 0
   for (let isLast = false; !isLast; await sleep(20)) {
     const wasOver = isOver()
     try {
@@ -260,7 +268,8 @@ async function replaceTenant(site: Site) {
   const large = await startLarge(site)
   say((await site.run('backup', 'create', location, '--continuous')).split('\n')[0]!)
   large.sayLag('during a new base')
-  const [shop, versions] = [await site.open('shop'), new Int32Array(rowCount)]
+  const shop = await site.open('shop')
+  const versions = new Int32Array(rowCount)
   await change(shop, versions, Math.min(5_000, 1_000 * Number(flags.age)))
   const wanted = await pointOf(shop, versions)
   await change(shop, versions, 1_000 * Number(flags.age))

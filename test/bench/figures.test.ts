@@ -1,7 +1,6 @@
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { packageRoot } from '#package'
 import { figures, type Figure } from '../../bench/figures/list.js'
 import { blockOf, withBlock, type Setting } from '../../bench/figures/page.js'

@@ -30,7 +30,8 @@ t.test('a cluster whose client cannot be opened leaves no process and no data', 
 })
 
 t.test('the runner ends everything in reverse order, also if the scenario or a teardown fails', async t => {
-  const [dir, ended] = [t.testdir(), [] as string[]]
+  const dir = t.testdir()
+  const ended = [] as string[]
   const run = runBench(invocationIn(dir), async bench => {
     newFolder(bench)
     bench.teardown(() => ended.push('first'))

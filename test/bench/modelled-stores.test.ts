@@ -1,6 +1,5 @@
 // The modelled stores of `karst bench pd` send PD what real stores send: the same fields, as often, and as many rows.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { ModelledCluster } from '../../bench/systems/modelled-cluster.js'
 import { modelledSurvey } from '../../bench/systems/modelled-survey.js'
 import { rowLength, totalsOf } from '../../src/common/cluster/traffic.js'
@@ -14,13 +13,11 @@ import { HeatRecorder } from '../../src/pd/core/heat/heat-recorder.js'
 import { Leadership } from '../../src/pd/leadership.js'
 import { evenly, PdModel } from '../../src/sim/pd-model/model.js'
 import { sha256 } from '../../src/runtime/process/sha256.js'
-import { keyOf, keysEnd } from '../../src/sim/pd-model/model-region.js'
-import type { ModelRegion } from '../../src/sim/pd-model/model-region.js'
+import { keyOf, keysEnd, type ModelRegion } from '../../src/sim/pd-model/model-region.js'
 import type { Requests, StoreStats } from '../../src/wire/messages.js'
 import { fc } from '../fast-check.js'
 import { SimLog } from '../logbackup/kit.js'
-import { engineKey, play, secret } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { engineKey, play, secret, type Cluster } from '../pd/cluster-kit.js'
 import { TestEnv } from '../world.js'
 
 const regions = 6
@@ -44,7 +41,8 @@ function spansIn({ packedSpans = new Uint8Array() }: Requests['SyncLogBackup']):
 /** What PD receives from all stores in `seconds`. */
 async function received(t: Test, c: Cluster) {
   const record = (prototype: object, name: string, at: number): (() => unknown[]) => {
-    const [methods, seen] = [prototype as Record<string, (...args: unknown[]) => unknown>, [] as unknown[]]
+    const methods = prototype as Record<string, (...args: unknown[]) => unknown>
+    const seen = [] as unknown[]
     const original = methods[name]!
     methods[name] = function (...args) {
       seen.push(args[at])
@@ -114,7 +112,8 @@ t.test('with every region written to, and a continuous backup', async t => {
     found.push(await received(t, c))
     cluster.close()
   })
-  const [real, modelled] = [found[0]!, found[1]!]
+  const real = found[0]!
+  const modelled = found[1]!
   t.strictSame(modelled.fields, real.fields)
   for (const [name, count] of Object.entries(real.counts)) {
     const own = modelled.counts[name as keyof typeof real.counts]
@@ -190,8 +189,10 @@ t.test("the modelled digests for GC lead to the same verdicts as a real store's"
   const verdicts = new Set<boolean>()
   await fc.assert(
     fc.property(ranges, ranges, fc.nat(12), (parts, all, missing) => {
-      const [spans, led] = [parts.map(keysIn), all.filter((_region, at) => at !== missing)]
-      const [real, modelled] = [new CoverDigests(spans, 7n, sha256), new CoverDigests(spans, 7n, sha256)]
+      const spans = parts.map(keysIn)
+      const led = all.filter((_region, at) => at !== missing)
+      const real = new CoverDigests(spans, 7n, sha256)
+      const modelled = new CoverDigests(spans, 7n, sha256)
       for (const region of led) {
         real.add(keysIn(region))
         modelledSurvey(new Set([region as ModelRegion]), new TestEnv())(

@@ -125,20 +125,20 @@ t.test('simulated stores are charged for what their metrics count, and their cor
       cluster.stores.flatMap(({ assembly }) => Object.entries(assembly.metrics())),
     ),
   ]
-  const [before, load] = [
-    read(),
-    { records: 6_000, inFlight: 384, valueBytes: 16, warmUpMs: 40, roundMs: 50, rounds: 2 },
-  ]
+  const before = read()
+  const load = { records: 6_000, inFlight: 384, valueBytes: 16, warmUpMs: 40, roundMs: 50, rounds: 2 }
   const fromMs = cluster.scheduler.now
   // Together the loads last about a second, which is the period of the traffic outside Raft.
   await measureLoad(cluster, placement, { ...load, row: 'put', roundMs: 300 }, () => {})
   const gets = await measureLoad(cluster, placement, { ...load, row: 'get' }, () => {})
   const after = read()
   for (const work of ['get', 'put', 'raftMessage', 'sync'] as const) {
-    const [charged, counted] = [after[0][work] - before[0][work], after[1][work] - before[1][work]]
+    const charged = after[0][work] - before[0][work]
+    const counted = after[1][work] - before[1][work]
     t.ok(isNear(charged, counted, 0.05), `${work}: ${charged} charged, ${counted} counted`)
   }
-  const [frames, raftFrames] = [after[0].frame - before[0].frame, after[1].frame - before[1].frame]
+  const frames = after[0].frame - before[0].frame
+  const raftFrames = after[1].frame - before[1].frame
   // Each store reports its syncs to PD's members and to other stores, which respond.
   const rounds = Math.ceil((cluster.scheduler.now - fromMs) / reportMs)
   const reportFrames = rounds * cluster.stores.length * (cluster.members.length + 2 * peerWitnessesMax)
@@ -152,7 +152,8 @@ t.test('simulated stores are charged for what their metrics count, and their cor
 
 t.test('the command says that it is simulated, and keeps the finished rows when it is interrupted', async t => {
   const dir = t.testdir()
-  const [saved, json] = [join(dir, 'charges.json'), join(dir, 'out.json')]
+  const saved = join(dir, 'charges.json')
+  const json = join(dir, 'out.json')
   writeFileSync(saved, JSON.stringify({ charges, check: samplesOf(charges).slice(0, 1) }))
   const sizes = { stores: [3, 96], records: 4_000, valueBytes: 16, rounds: 2 }
   const options = { dir, json, charges: saved, keyspace: 1, seed: 1, ...sizes }
@@ -181,7 +182,8 @@ t.test('the command says that it is simulated, and keeps the finished rows when 
   t.match(text, /independent triples/)
   t.match(text, /On 3 real stores that were not used for the fit/, 'the saved check stays with its charges')
   const { method, rows } = JSON.parse(readFileSync(json, 'utf8')) as SimulatedResults
-  const [row, size] = [rows[0]!, rows[0]!.sizes[0]!]
+  const row = rows[0]!
+  const size = rows[0]!.sizes[0]!
   t.strictSame([method, row.sizes.length, size.failed], ['simulated', 1, 0])
   t.ok(size.pdShare > 0 && size.timestamps >= 1, 'PD is charged for the timestamps')
   t.strictSame(readCharges(json).charges, charges)

@@ -1,6 +1,5 @@
 /** Runs many commands of a release in one process, because starting a process costs far more than most commands. */
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 

@@ -2,15 +2,13 @@
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { connect } from '../../src/client/connect/connection.js'
 import { sleep } from '../../src/verify/waiting.js'
 import { isLong } from '../long.js'
-import { karst, program } from './kit.js'
-import type { Run } from './kit.js'
+import { karst, program, type Run } from './kit.js'
 
 // The leader outlives the loss of its followers, so that it accepts a write that it cannot commit. A snapshot of 4 MiB takes a minute.
 const storeConfig = { 'raftstore.raft-election-timeout-ticks': 600, 'server.snap-io-max-bytes-per-sec': '64KiB' }
@@ -35,7 +33,9 @@ const followers = region.peers.map(peer => peer.storeId).filter(id => id !== lea
 
 /** A `kv txn` session writes twice, with a pause that is longer than the limit, while `kv watch` waits for the second write. */
 async function outlive(limitMs: number): Promise<{ readonly session: unknown; readonly watch: Run }> {
-  const [early, late, from] = [`early${limitMs}`, `late${limitMs}`, String(await pd.tso(1))]
+  const early = `early${limitMs}`
+  const late = `late${limitMs}`
+  const from = String(await pd.tso(1))
   const watch = karst(['kv', 'watch', late, '--from', from, '--limit', '1', ...flags, `${limitMs}ms`])
   const child = spawn(process.execPath, [program, 'kv', 'txn', ...flags, `${limitMs}ms`], {
     stdio: ['pipe', 'ignore', 'inherit'],

@@ -1,10 +1,8 @@
 /** --timeout limits a whole command, and `ctl status` reports what an operator has paused or a client holds. */
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import t from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
-import { karst, karstUntil } from './kit.js'
-import type { Run } from './kit.js'
+import { karst, karstUntil, type Run } from './kit.js'
 
 const cluster = await startCluster({ stores: 3 })
 t.teardown(() => cluster.close())

@@ -1,8 +1,7 @@
 /** `kv watch` and `ctl gc`, as somebody at a shell meets them. */
 import t from 'tap'
 import { connect } from '../../src/index.js'
-import { folder, karst, patientElections, serve } from './kit.js'
-import type { Run } from './kit.js'
+import { folder, karst, patientElections, serve, type Run } from './kit.js'
 
 interface Ready {
   readonly endpoints: string[]

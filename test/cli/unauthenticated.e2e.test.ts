@@ -1,6 +1,5 @@
 /** `karst ctl` from another machine, which a proxy that says so stands for. */
-import { connect, createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { connect, createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { createClusterSecretFile } from '../../src/security/cluster-secret.js'

@@ -4,8 +4,7 @@ import t from 'tap'
 import { packageRoot } from '#package'
 import { isLong } from '../long.js'
 import { CliSession } from './cli-session.js'
-import { folder, karstProcess } from './kit.js'
-import type { Run } from './kit.js'
+import { folder, karstProcess, type Run } from './kit.js'
 
 const session = new CliSession(packageRoot, folder(t))
 t.teardown(() => session.close())

@@ -2,8 +2,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { createClusterSecretFile } from '../../src/security/cluster-secret.js'
 import { sleep } from '../../src/verify/waiting.js'
-import { folder, karst, serve } from './kit.js'
-import type { Service } from './kit.js'
+import { folder, karst, serve, type Service } from './kit.js'
 
 const hint = /the cluster secret is wrong.*--cluster-secret-file/
 
@@ -20,7 +19,8 @@ async function logLine(node: Service, event: string): Promise<string | undefined
 
 t.test('a store, a joining PD member and ctl each name a wrong cluster secret', async t => {
   const dir = folder(t)
-  const [right, wrong] = [join(dir, 'right'), join(dir, 'wrong')]
+  const right = join(dir, 'right')
+  const wrong = join(dir, 'wrong')
   for (const path of [right, wrong]) createClusterSecretFile(path)
   const anyPort = '127.0.0.1:0'
   const pdFlags = ['--client-urls', `http://${anyPort}`, '--peer-urls', `http://${anyPort}`, '--status-addr', anyPort]

@@ -1,7 +1,6 @@
 import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
-import { CallDeadlines } from '../../src/client/routing/call-deadlines.js'
-import type { WaitingCall } from '../../src/client/routing/call-deadlines.js'
+import { CallDeadlines, type WaitingCall } from '../../src/client/routing/call-deadlines.js'
 import { TestEnv } from '../world.js'
 import { QueueingCluster } from './queueing-cluster.js'
 
@@ -47,7 +46,9 @@ t.test('a call that ends may delete and add others of its millisecond', async t 
 
 t.test('deleted calls leave no timer, and closing reaches only the others', async t => {
   const calls = new Calls()
-  const [first, second, third] = [calls.add('a', 5), calls.add('b', 5.5), calls.add('c', 7)]
+  const first = calls.add('a', 5)
+  const second = calls.add('b', 5.5)
+  const third = calls.add('c', 7)
   calls.deadlines.delete(first)
   for (const close of calls.onClose) close()
   t.strictSame(calls.events, ['b closed', 'c closed'])
@@ -75,7 +76,8 @@ for (const [name, { atMs, end }] of Object.entries(endings)) {
     const [{ env }, client, controller] = [cluster, cluster.client(), new AbortController()]
     await env.settle(client.warmUp())
     cluster.pd.delayMs = () => 500
-    const [startMs, outcomes] = [env.nowMs, new Set<string>()]
+    const startMs = env.nowMs
+    const outcomes = new Set<string>()
     const gets = Array.from({ length: 100 }, () =>
       client.raw
         .get('k', { timeoutMs: name === 'TimeoutError' ? atMs : 60_000, signal: controller.signal })

@@ -6,8 +6,7 @@ import { utf8 } from '../../src/common/encoding/bytes.js'
 import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
 import { wireKey } from '../../src/rawkv/codec.js'
 import type { Requests } from '../../src/wire/messages.js'
-import { boundary, FakeCluster, makeRegion } from './kit.js'
-import type { Trouble } from './kit.js'
+import { boundary, FakeCluster, makeRegion, type Trouble } from './kit.js'
 
 const unknownOutcomes: readonly Trouble[] = [
   { failure: 'ConnectionLost', sent: true },

@@ -36,12 +36,10 @@ cluster.test('every new call rejects and sends nothing, and the commit finishes'
     client,
     client: { raw, pd },
   } = own
-  const [txn, large, snapshot, pages] = [
-    client.begin(),
-    client.beginLarge(),
-    client.snapshot(),
-    raw.scan({}, { pageRows: 1 }).pages(),
-  ]
+  const txn = client.begin()
+  const large = client.beginLarge()
+  const snapshot = client.snapshot()
+  const pages = raw.scan({}, { pageRows: 1 }).pages()
   await Promise.all([txn.get('k'), snapshot.get('k'), pages.next()])
   const sent = own.sent.length
   own.close()

@@ -234,7 +234,8 @@ test('a commit that refuses a fence rolls back, even if its error is caught', as
     await txn.commit(options).catch(() => undefined)
   })
   await t.rejects(catching, refusedFence)
-  const [locking, large] = [client.begin({ pessimistic: true }), client.beginLarge()]
+  const locking = client.begin({ pessimistic: true })
+  const large = client.beginLarge()
   await locking.getForUpdate('refused')
   await large.put('refused/large', '1')
   for (const txn of [locking, large]) {

@@ -93,7 +93,8 @@ test('nothing is deleted while the locks cannot be listed, unless no transaction
 
 test('only the keyspaces that a range divides are searched', async t => {
   const [[, first], [, third]] = [keyspaceRanges(0), keyspaceRanges(2)]
-  const [start, end] = [engineKey('k'), encodeBytes(utf8('x\0\0\x02k'))]
+  const start = engineKey('k')
+  const end = encodeBytes(utf8('x\0\0\x02k'))
   t.same(survivorsOf({ start, end }), [
     { start: first.start, end: start },
     { start: end, end: third.end },

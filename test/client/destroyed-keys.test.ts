@@ -9,7 +9,8 @@ import { engineKey, TxnWorld } from './txn-kit.js'
 const world = await TxnWorld.start()
 const { cluster } = world
 const { test, pause } = cluster
-const [client, other] = [world.client(), world.client()]
+const client = world.client()
+const other = world.client()
 const missed = { code: 'MissedIngest', message: /may have been destroyed/ }
 const conflict = { code: 'WriteConflict', message: /may have been destroyed/ }
 
@@ -109,7 +110,8 @@ test('a large transaction cannot write back a destroyed key', async t => {
 
 test('nor one that it has scanned, but it can write one that it has not read', async t => {
   const prefix = await filled()
-  const [scanner, blind] = [await client.beginLarge(), await client.beginLarge()]
+  const scanner = await client.beginLarge()
+  const blind = await client.beginLarge()
   await scanner.scan({ prefix }).toArray()
   await blind.get(`${prefix}a/1`)
   await destroy(prefix)

@@ -6,8 +6,7 @@ import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { RegionId } from '../../src/common/ids.js'
 import { simulatedQueries } from '../../src/sim/cluster/queries.js'
 import type { RpcName } from '../../src/wire/messages.js'
-import { engineKey, TxnWorld } from './txn-kit.js'
-import type { Fate } from './txn-kit.js'
+import { engineKey, TxnWorld, type Fate } from './txn-kit.js'
 
 const world = await TxnWorld.start({ queries: simulatedQueries })
 const { cluster } = world
@@ -19,7 +18,10 @@ let prefixes = 0
 /** A new prefix. Its keys `in/1` and `in/2` will be destroyed, and `out` will not. Each has a region of its own. */
 async function filled() {
   const base = `p${100 + prefixes++}/`
-  const [prefix, one, two, out] = [`${base}in/`, `${base}in/1`, `${base}in/2`, `${base}out`]
+  const prefix = `${base}in/`
+  const one = `${base}in/1`
+  const two = `${base}in/2`
+  const out = `${base}out`
   for (const key of [base, two, out]) await world.split(key)
   await other.transact(txn => [one, two, out].forEach(key => txn.put(key, 'old')))
   await pause(300)
@@ -278,7 +280,8 @@ const readers = {
 for (const [name, event] of Object.entries(events))
   test(`reads fail between two regions and ${name}, and at an earlier timestamp afterwards`, async t => {
     const keys = await filled()
-    const [before, secondId] = [await other.pd.tso(1), await regionOf(keys.two)]
+    const before = await other.pd.tso(1)
+    const secondId = await regionOf(keys.two)
     const finish = await held(keys.prefix, (sent, id) => sent === 'KvDeleteRange' && id === secondId)
     await event(keys)
     const between = await other.pd.tso(1)

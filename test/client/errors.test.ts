@@ -2,9 +2,24 @@
 import t from 'tap'
 import { keyText } from '../../src/client/errors.js'
 import { PdRefusedError } from '../../src/pd/api.js'
-import { AbortedError, bigInteger, boolean, bytes, codecs, double, integer, KarstError } from '../../src/index.js'
-import { LimitExceededError, openTable, rawKeys, text, txnKeys, WriteConflictError } from '../../src/index.js'
-import type { Transaction, TxnTicketJson } from '../../src/index.js'
+import {
+  AbortedError,
+  bigInteger,
+  boolean,
+  bytes,
+  codecs,
+  double,
+  integer,
+  KarstError,
+  LimitExceededError,
+  openTable,
+  rawKeys,
+  text,
+  txnKeys,
+  WriteConflictError,
+  type Transaction,
+  type TxnTicketJson,
+} from '../../src/index.js'
 import { ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'
 

@@ -1,7 +1,6 @@
 /** What clients notice when a store ends, with default settings and in virtual time. Real processes: test/e2e/failover and stop. */
 import { peerOnStore } from '../../src/common/cluster/region.js'
-import { storeId } from '../../src/common/ids.js'
-import type { PeerId } from '../../src/common/ids.js'
+import { storeId, type PeerId } from '../../src/common/ids.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { noExtras } from '../../src/wire/context.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
@@ -62,7 +61,8 @@ for (const regions of [1, rounds(30, 100)]) {
       runs.push(await writeAll(cluster.nowMs))
       await bringBack(index)
     }
-    const [first, all] = [runs.map(run => Math.min(...run)), runs.map(run => Math.max(...run))]
+    const first = runs.map(run => Math.min(...run))
+    const all = runs.map(run => Math.max(...run))
     t.ok(median(first) <= firstWriteMsMax, `first write after ${first.join(', ')} ms`)
     t.ok(median(all) <= 2 * firstWriteMsMax, `all regions after ${all.join(', ')} ms`)
   })

@@ -8,9 +8,11 @@ import { TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start({ queries: simulatedQueries })
 const { test, pause } = world.cluster
-const [client, rival] = [world.client(), world.client()]
+const client = world.client()
+const rival = world.client()
 const numbers = txnKeys('number', text).withValues(codecs.integer)
-const [conflict, committed] = ['WriteConflictError', 'committed']
+const conflict = 'WriteConflictError'
+const committed = 'committed'
 const snapshot = { snapshot: true } as const
 const outcomeOf = (work: Promise<unknown>): Promise<string> =>
   work.then(
@@ -316,7 +318,8 @@ test('a serializable transaction that only locks checks its reads, and leaves no
   t.equal(await outcomeAfter([get, change, lockOther], { pessimistic: true }), conflict)
   t.equal(await outcomeAfter([get, lockOther], { pessimistic: true }), committed)
   // A causal commit takes no new timestamp, so only the store can order it after the holder.
-  const [writer, holder] = [client.begin({ causal: true }), client.begin({ pessimistic: true })]
+  const writer = client.begin({ causal: true })
+  const holder = client.begin({ pessimistic: true })
   await writer.get('other')
   writer.put('held', '')
   await holder.getForUpdate('held')
@@ -350,7 +353,8 @@ test('no write hides a change since the last read of its row', async t => {
   const setRow = (id: number, count: number): Promise<void> =>
     rival.transact(txn => stock.upsert(txn, { id, shelf: `s${id}`, count }))
   async function race(options: TxnOptions, read: RowStep, after: RowStep[], isNew = false): Promise<string> {
-    const [txn, id] = [client.begin(options), names++]
+    const txn = client.begin(options)
+    const id = names++
     if (!isNew) await setRow(id, 1)
     await read(txn, id)
     await setRow(id, 2)
@@ -391,7 +395,8 @@ test('a write whose lock timed out does not excuse a later one', async t => {
 
 test('a large transaction hides no change, and needs no isolation option', async t => {
   for (const isChanged of [true, false]) {
-    const [large, key] = [client.beginLarge(), `large/${names++}`]
+    const large = client.beginLarge()
+    const key = `large/${names++}`
     await large.get(key)
     if (isChanged) await set(key, '1')
     await large.put(key, '2')

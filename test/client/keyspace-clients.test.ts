@@ -78,7 +78,8 @@ cluster.test('the last user of a keyspace closes it, and nothing else', async t 
 
 cluster.test('the first client closes the others, and waits for their commits and rollbacks', async t => {
   const own = new ObservedClient(cluster)
-  const [committing, locking] = [await own.client.keyspace(7), await own.client.keyspace(8)]
+  const committing = await own.client.keyspace(7)
+  const locking = await own.client.keyspace(8)
   await locking.begin({ pessimistic: true }).lock(['held'])
   own.deliver = name => (name === 'KvCommit' ? { delay: 500 } : 'normal')
   await committing.transact(txn => txn.put('k', 'v'), { onePc: false })

@@ -27,7 +27,8 @@ t.test('keys count towards the bytes in flight, and small calls pass them', asyn
 
 t.test('the commit of many long keys does not wait', async t => {
   const cluster = new QueueingCluster()
-  const [store, txn] = [cluster.stores[0], cluster.client(10_000).begin()]
+  const store = cluster.stores[0]
+  const txn = cluster.client(10_000).begin()
   store.delayMs = () => 500
   for (const key of longKeys) txn.delete(key)
   await cluster.env.settle(txn.commit())
@@ -38,7 +39,9 @@ t.test('the commit of many long keys does not wait', async t => {
 t.test('a large prewrite that waits for a lock soon gives up its bytes', async t => {
   const cluster = new QueueingCluster()
   const { env } = cluster
-  const [window, bytes, rank] = [new StoreWindow(env), 20 << 20, Rank.normal]
+  const window = new StoreWindow(env)
+  const bytes = 20 << 20
+  const rank = Rank.normal
   const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, env.nowMs)!
   const request = { bytes, rank, writes: true, isRaw: true, waitsForLock: true, limitMs: 60_000, sentAtMs: env.nowMs }
   const flight = new Flight(env, { ...request, window, lane, channel: { rttMs: 1 } as RpcChannel })
@@ -51,7 +54,8 @@ t.test('a large prewrite that waits for a lock soon gives up its bytes', async t
 
 t.test("a transaction's further lock requests wait until the channel has sent the earlier ones", async t => {
   const cluster = new QueueingCluster()
-  const [store, txn] = [cluster.stores[0], cluster.client(10_000).begin({ pessimistic: true })]
+  const store = cluster.stores[0]
+  const txn = cluster.client(10_000).begin({ pessimistic: true })
   await cluster.env.settle(txn.lock(['0']))
   Object.assign(store, { uploadMs: 500, delayMs: () => 1_000 })
   const locked = txn.lock(longKeys)
@@ -76,7 +80,9 @@ async function contendedUpload(): Promise<{ pair: Pair; put: (bytes: number) => 
     const request = { context, key: utf8('k'), value: incompressible(length), ttlSeconds: 0 }
     pair.begin(channel, 'RawPut', request, { timeoutMs: 60_000, upload })
   }
-  const [window, bytes, sentAtMs] = [new StoreWindow(pair.near), 20 << 20, pair.near.clock.monotonicMs()]
+  const window = new StoreWindow(pair.near)
+  const bytes = 20 << 20
+  const sentAtMs = pair.near.clock.monotonicMs()
   const lane = window.laneOf(rowOf('KvPrewrite'), { timeoutMs: 60_000, bytes }, sentAtMs)!
   const request = { bytes, rank: Rank.normal, writes: true, isRaw: true, waitsForLock: true, limitMs: 60_000, sentAtMs }
   put(1e6, new Flight(pair.near, { ...request, window, lane, channel }))

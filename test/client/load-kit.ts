@@ -1,8 +1,7 @@
 /** A simulated cluster with production settings whose stores take CPU time for each request, and ways to load it. */
 import type { KarstClient } from '../../src/client/client.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
-import { SimCluster } from './sim-cluster.js'
-import type { SimClusterOptions } from './sim-cluster.js'
+import { SimCluster, type SimClusterOptions } from './sim-cluster.js'
 
 export interface LoadOptions extends SimClusterOptions {
   readonly requestMs: number

@@ -6,7 +6,8 @@ import { TxnWorld } from './txn-kit.js'
 const world = await TxnWorld.start()
 const { cluster } = world
 const { test, pause } = cluster
-const [one, two] = [world.client(), world.client()]
+const one = world.client()
+const two = world.client()
 await cluster.run(() => world.split('m'))
 
 /** Prepares a transaction that writes `key`. @returns its commit */
@@ -132,7 +133,8 @@ test('readers of its key do not starve a fenced commit', async t => {
 })
 
 test('all fences of a list must hold, and anything else is refused', async t => {
-  const [left, right] = [await one.lock('left'), await one.lock('right')]
+  const left = await one.lock('left')
+  const right = await one.lock('right')
   await one.transact(() => {}, { fence: [left, right] })
   await right.release()
   await t.rejects(

@@ -4,13 +4,13 @@ import { holderKey, lockKeys, lockLimits } from '../../src/client/fencing/record
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import type { KarstClient, Lock } from '../../src/index.js'
 import type { SimNode } from '../../src/sim/sim-env.js'
-import { TxnWorld } from './txn-kit.js'
-import type { Fate } from './txn-kit.js'
+import { TxnWorld, type Fate } from './txn-kit.js'
 
 const world = await TxnWorld.start()
 const { cluster } = world
 const { test, pause } = cluster
-const [one, two] = [world.client(), world.client()]
+const one = world.client()
+const two = world.client()
 const ttlMs = 1_000
 
 /** A client in a process that can be killed or paused. */
@@ -281,7 +281,8 @@ test('bad input, a foreign record and a full queue are refused', async t => {
   await t.rejects(one.election('bad').campaign(1 as never), { code: 'InvalidArgument' })
   await one.transact(txn => txn.put(holderKey('foreign'), 'text'))
   await t.rejects(one.lock('foreign'), { name: 'InvalidValueError', message: /delete the key/ })
-  const [cutOff, stop] = [world.client(() => 'deaf'), new AbortController()]
+  const cutOff = world.client(() => 'deaf')
+  const stop = new AbortController()
   const waiting = Array.from({ length: lockLimits.contendersMax }, () => cutOff.lock('full', { signal: stop.signal }))
   await t.rejects(cutOff.lock('full'), { code: 'LimitExceeded', limit: 'lockContendersMax' })
   stop.abort()

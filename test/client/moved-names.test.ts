@@ -1,6 +1,5 @@
 /** Nodes restart with each other's IP addresses, and their names follow later. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'

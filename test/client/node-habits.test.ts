@@ -1,19 +1,21 @@
 /** What only a client on real sockets has: `connect`, `using`, and `diagnostics_channel`. */
 import { tracingChannel } from 'node:diagnostics_channel'
 import { getEventListeners, once } from 'node:events'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { context, SpanStatusCode } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
-import type { ReadableSpan } from '@opentelemetry/sdk-trace'
-import t from 'tap'
-import type { Test } from 'tap'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider, type ReadableSpan } from '@opentelemetry/sdk-trace'
+import t, { type Test } from 'tap'
 import { packageRoot } from '#package'
-import { connect, startCluster } from '../../src/index.js'
-import type { KarstClient, RequestMessage, TransactionMessage } from '../../src/index.js'
+import {
+  connect,
+  startCluster,
+  type KarstClient,
+  type RequestMessage,
+  type TransactionMessage,
+} from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
 
@@ -48,7 +50,8 @@ t.test('connect takes addresses, and explains an argument that is none', async t
 
 t.test('a signal aborts connect, and not the client', async t => {
   const silent = await otherServer(t, '')
-  const [early, late] = [new AbortController(), new AbortController()]
+  const early = new AbortController()
+  const late = new AbortController()
   const connecting = connect({ pd: silent, signal: early.signal, ...options })
   early.abort('enough')
   await t.rejects(connecting, { code: 'Aborted', cause: 'enough' })
@@ -102,7 +105,8 @@ t.test('using closes a client, and rolls back a transaction', async t => {
 
 /** Collects the messages of a channel as they end, until the test is over. */
 function listen<Message extends object>(t: Test, name: string): { ended: Message[]; events: string[] } {
-  const [ended, events] = [[] as Message[], [] as string[]]
+  const ended = [] as Message[]
+  const events = [] as string[]
   const channel = tracingChannel<Message>(name)
   const note = (event: string) => (): void => void events.push(event)
   const asyncEnd = (message: Message): void => void ended.push({ ...message })
@@ -140,7 +144,9 @@ t.test('each transaction is published once, with its outcome', async t => {
   const { commitTs } = await client.transact(txn => txn.put('outcome', 'v'), { withCommitTs: true })
   t.same(events, ['start', 'end', 'asyncStart'])
   await t.rejects(client.transact(() => Promise.reject(new Error('own'))))
-  const [failing, rolledBack, large] = [client.begin(), client.begin(), client.beginLarge()]
+  const failing = client.begin()
+  const rolledBack = client.begin()
+  const large = client.beginLarge()
   failing.insert('outcome', 'v')
   await t.rejects(failing.commit())
   await Promise.all([failing.rollback(), rolledBack.rollback()])

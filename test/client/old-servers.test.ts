@@ -1,6 +1,5 @@
 /** The client and the commands at servers whose release is below the floor. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { connect } from '../../src/client/connect/connection.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
@@ -54,7 +53,9 @@ function usablePd(t: Test, storeAddresses: readonly string[] = []) {
 }
 
 t.test('connect fails at once if PD is too old, even if another member is down', async t => {
-  const [first, second, down] = [await oldPd(t, 1), await oldPd(t, 2), await oldPd(t, 3)]
+  const first = await oldPd(t, 1)
+  const second = await oldPd(t, 2)
+  const down = await oldPd(t, 3)
   const error = tooOld(first.address, 'pd 1')
   await t.rejects(connect([first.address, second.address], { timeoutMs }), error)
   await t.rejects(connect(first.address, { timeoutMs, keyspace: 'named' }), error)
@@ -63,13 +64,16 @@ t.test('connect fails at once if PD is too old, even if another member is down',
 })
 
 t.test('an old member does not keep the client from a usable one', async t => {
-  const [old, usable] = [await oldPd(t, 2), await usablePd(t)]
+  const old = await oldPd(t, 2)
+  const usable = await usablePd(t)
   await using client = await connect([old.address, usable.address], { timeoutMs })
   t.same(await client.pd.getStores(), [])
 })
 
 t.test('PD is only unavailable if one old member is left over, or a usable one has no leader yet', async t => {
-  const [old, second, third] = [await oldPd(t, 1), await oldPd(t, 2), await oldPd(t, 3)]
+  const old = await oldPd(t, 1)
+  const second = await oldPd(t, 2)
+  const third = await oldPd(t, 3)
   second.close()
   third.close()
   const members = [{ memberId: 2, name: 'pd-2', peerUrls: [], clientUrls: [], isLeader: false }]
@@ -99,7 +103,8 @@ t.test("a client's calls fail at once when an old PD takes the place of its own"
 
 t.test('a call fails at once if all stores of its region are too old, and uses one that is not', async t => {
   const oldStore = (id: number) => serve(t, { ...hello('store', id), features: oldFeatures }, {})
-  const [first, second] = [await oldStore(1), await oldStore(2)]
+  const first = await oldStore(1)
+  const second = await oldStore(2)
   await using refused = await connect((await usablePd(t, [first.address, second.address])).address, { timeoutMs })
   await t.rejects(refused.raw.put('k', 'v'), tooOld(first.address, 'store 1'))
 

@@ -99,7 +99,8 @@ t.test('a live transaction holds back GC, and is reported', async t => {
 
 t.test('GC resolves the locks of a client that crashed during its commit', async t => {
   const { pd, channel } = cluster.connection()
-  const [first, second] = [toTxnKey(0, 'orphan/1'), toTxnKey(0, 'orphan/2')]
+  const first = toTxnKey(0, 'orphan/1')
+  const second = toTxnKey(0, 'orphan/2')
   const startTs = await pd.tso(1)
   const { region, leader } = (await pd.getRegion(engineKeyOf(first)))!
   const store = (await pd.getStores()).find(one => one.storeId === leader!.storeId)!

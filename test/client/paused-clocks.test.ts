@@ -1,10 +1,8 @@
 // PD's leader or a client is paused together with its clocks.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { KarstClient } from '../../src/index.js'
-import { SimCluster } from './sim-cluster.js'
-import type { SimClusterOptions } from './sim-cluster.js'
+import { SimCluster, type SimClusterOptions } from './sim-cluster.js'
 
 function test(name: string, options: SimClusterOptions, body: (t: Test, cluster: SimCluster) => Promise<void>): void {
   void t.test(name, async t => {
@@ -29,7 +27,8 @@ for (const packets of ['wait', 'lost'] as const)
     `a client of a PD leader that was paused loses no update, with packets that ${packets === 'lost' ? 'are lost' : packets}`,
     { members: 3 },
     async (t, cluster) => {
-      const [early, late] = [cluster.connection().client, cluster.connection().client]
+      const early = cluster.connection().client
+      const late = cluster.connection().client
       await put(late, 0, 'counter')
       const { node, pd } = cluster.world.pdHosts.find(host => host.pd!.isLeader)!
       node.freeze(packets)
@@ -49,7 +48,8 @@ for (const packets of ['wait', 'lost'] as const)
 
 test('a client that was paused has lost its locks, and commits nothing under them', {}, async (t, cluster) => {
   const machine = cluster.machine()
-  const [paused, other] = [cluster.connection(machine).client, cluster.connection().client]
+  const paused = cluster.connection(machine).client
+  const other = cluster.connection().client
   await put(other, 0, 'counter')
   const lock = await paused.lock('job', { ttlMs: 2_000 })
   const fenced = paused.begin({ fence: lock })
@@ -75,7 +75,8 @@ test(
   { pd: { gcLifeTimeMs: 2_000 } },
   async (t, cluster) => {
     const machine = cluster.machine()
-    const [paused, other] = [cluster.connection(machine).client, cluster.connection().client]
+    const paused = cluster.connection(machine).client
+    const other = cluster.connection().client
     await put(other, 0, 'a')
     const snapshot = paused.snapshot()
     await snapshot.get('a')
@@ -88,7 +89,8 @@ test(
 )
 
 test('no stale snapshot is served at a time that a paused PD has not reached', {}, async (t, cluster) => {
-  const [reader, writer] = [cluster.connection().client, cluster.connection().client]
+  const reader = cluster.connection().client
+  const writer = cluster.connection().client
   await put(writer, 0, 'a', 'b')
   await cluster.pause(3_000)
   await reader.snapshot().get('a')
@@ -107,7 +109,8 @@ test('no stale snapshot is served at a time that a paused PD has not reached', {
 })
 
 test("nor is one whose estimate is further ahead than the store's, after two pauses", {}, async (t, cluster) => {
-  const [reader, writer] = [cluster.connection().client, cluster.connection().client]
+  const reader = cluster.connection().client
+  const writer = cluster.connection().client
   await put(writer, 0, 'a')
   await cluster.pause(3_000)
   await reader.snapshot().get('a')

@@ -16,7 +16,8 @@ const leaseReadsOf = ({ store }: StoreHost): number => store!.metrics().store_le
 
 /** Two clients, of which the second has a route to the counter's leader. */
 async function setUp(cluster: SimCluster): Promise<{ first: KarstClient; second: KarstClient; leader: StoreHost }> {
-  const [first, second] = [cluster.connection().client, cluster.connection().client]
+  const first = cluster.connection().client
+  const second = cluster.connection().client
   await cluster.pause(5_000)
   const before = cluster.world.storeHosts.map(leaseReadsOf)
   await second.snapshot().get('counter')
@@ -42,7 +43,8 @@ t.test('nor does one that is paused with PD, whose time then shows no gap', asyn
   const cluster = await SimCluster.start()
   await cluster.run(async () => {
     const { first, second, leader } = await setUp(cluster)
-    const [resumeStore, resumePd] = [cluster.freeze([leader], 'lost'), cluster.freeze(cluster.world.pdHosts)]
+    const resumeStore = cluster.freeze([leader], 'lost')
+    const resumePd = cluster.freeze(cluster.world.pdHosts)
     await cluster.pause(3_000)
     // The store resumes a little later, so that nothing of its lease is used up.
     resumePd()

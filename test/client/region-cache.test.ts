@@ -2,8 +2,13 @@ import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { compareBytes, emptyBytes } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import { epochIsStale, regionContains, regionsOverlap, sameEpoch } from '../../src/common/cluster/region.js'
-import type { Region } from '../../src/common/cluster/region.js'
+import {
+  epochIsStale,
+  regionContains,
+  regionsOverlap,
+  sameEpoch,
+  type Region,
+} from '../../src/common/cluster/region.js'
 import { bytesOfRoute, RegionCache } from '../../src/client/routing/region-cache.js'
 import { Route } from '../../src/client/routing/route.js'
 import { fc } from '../fast-check.js'

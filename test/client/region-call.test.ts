@@ -2,8 +2,7 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import type { RegionError, ServerError } from '../../src/common/errors.js'
 import { peerId, regionId, storeId, ts } from '../../src/common/ids.js'
-import { FakeCluster, failure, makeRegion } from './kit.js'
-import type { Trouble } from './kit.js'
+import { FakeCluster, failure, makeRegion, type Trouble } from './kit.js'
 
 const one = () => new FakeCluster([makeRegion(1, '', '')])
 const region = makeRegion(1, '', '')
@@ -396,7 +395,8 @@ t.test("the client finds a moved leader from the stores' hints before PD knows i
 })
 
 t.test('the client drops routes whose epochs the cluster has lost by starting from a copy', async t => {
-  const [whole, halves] = [[makeRegion(1, '', '', 3)], [makeRegion(2, '', 'm', 4), makeRegion(1, 'm', '', 4)]]
+  const whole = [makeRegion(1, '', '', 3)]
+  const halves = [makeRegion(2, '', 'm', 4), makeRegion(1, 'm', '', 4)]
   const merged = [makeRegion(1, '', '', 6)]
   for (const [abandoned, copy] of [
     [halves, whole],

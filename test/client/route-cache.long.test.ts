@@ -13,7 +13,8 @@ function keyOf(index: number): Uint8Array {
 }
 
 t.test('the cache holds 500,000 routes in less than its limit', async t => {
-  const [cache, before] = [new RegionCache(), liveBytes()]
+  const cache = new RegionCache()
+  const before = liveBytes()
   for (let step = 0; step < regions; step++) {
     const at = (step * 7_919) % regions
     const id = 4e6 + 4 * at

@@ -1,7 +1,6 @@
 /** How long a scan holds back GC, on both sides of each limit. */
 import t from 'tap'
-import { composeTs } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, type Ts } from '../../src/common/ids.js'
 import type { TxnCalls } from '../../src/client/txn/calls.js'
 import { toScanSettings, TxnScan } from '../../src/client/txn/scan.js'
 import { ScanHold, ScanHolds } from '../../src/client/txn/scan-holds.js'

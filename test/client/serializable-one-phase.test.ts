@@ -1,8 +1,7 @@
 /** The client's side of a serializable commit in one phase, in virtual time. */
 import type { KarstClient } from '../../src/client/client.js'
 import type { Transaction, TxnOptions } from '../../src/client/txn/transaction.js'
-import { TxnWorld } from './txn-kit.js'
-import type { Fate, Meddle } from './txn-kit.js'
+import { TxnWorld, type Fate, type Meddle } from './txn-kit.js'
 
 const world = await TxnWorld.start()
 const { test, pause } = world.cluster
@@ -26,7 +25,8 @@ async function requestsOf(read: Read, written: string, options: TxnOptions = {})
   await txn.commit()
   return [...sent].join()
 }
-const [onePhase, twoPhases] = ['KvPrewrite', 'KvPrewrite,KvCheckReads,KvCommit']
+const onePhase = 'KvPrewrite'
+const twoPhases = 'KvPrewrite,KvCheckReads,KvCommit'
 
 test('a commit whose writes lie in one region takes one request', async t => {
   await world.split('one/m')

@@ -16,7 +16,8 @@ const { test, pause } = world.cluster
 const serializable = { isolation: 'serializable' } as const
 const clientWith = (meddle?: Parameters<TxnWorld['client']>[0]): KarstClient =>
   world.client(meddle, undefined, serializable)
-const [client, rival] = [clientWith(), world.client()]
+const client = clientWith()
+const rival = world.client()
 const set = (key: string, value?: string): Promise<void> =>
   rival.transact(txn => (value === undefined ? txn.delete(key) : txn.put(key, value)))
 const outcomeOf = (work: Promise<unknown>): Promise<string> =>
@@ -24,7 +25,8 @@ const outcomeOf = (work: Promise<unknown>): Promise<string> =>
     () => 'committed',
     (error: Error) => error.name,
   )
-const [conflict, committed] = ['WriteConflictError', 'committed']
+const conflict = 'WriteConflictError'
+const committed = 'committed'
 
 let outputs = 0
 /** Reads, lets a rival change something, writes another key and commits. */
@@ -117,7 +119,8 @@ test('queries conflict with the changes that could alter their result', async t 
     primaryKey: ['id'],
     indexes: { byRoom: { columns: ['room'] } },
   } as const
-  const [mine, theirs] = [await openTable(client, definition), await openTable(rival, definition)]
+  const mine = await openTable(client, definition)
+  const theirs = await openTable(rival, definition)
   type Query = ReturnType<typeof mine.query>
   const changes = { front: 1, append: 9, updateFirst: 3, updateLast: 5, otherRoom: 7 }
   let room = 0

@@ -1,5 +1,4 @@
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { Timer } from '../../src/common/env.js'
 import type { ClusterStore } from '../../src/server/cluster.js'
 import type { Connection } from '../../src/client/connect/connection.js'

@@ -102,7 +102,9 @@ test('an abandoned scan or query holds its snapshot for a minute after its trans
   await write('old')
   const client = world.client()
   const table = await openTable(client, definition)
-  const [scanner, querier, large] = [client.begin(), client.begin(), client.beginLarge()]
+  const scanner = client.begin()
+  const querier = client.begin()
+  const large = client.beginLarge()
   for (const rows of [scanner.scan(range, onePerPage), table.query(querier), large.scan(range, onePerPage)])
     await rows[Symbol.asyncIterator]().next()
   await pause(90_000)

@@ -1,13 +1,11 @@
 /** Each time limit of docs/develop/client.md, transactions.md and tables.md is reached: a call ends then, neither earlier nor later. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { openTable } from '../../src/client/table/index.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { play, type Cluster } from '../pd/cluster-kit.js'
 
 type Calls = Record<string, () => Promise<unknown>>
 interface Limit {
@@ -96,13 +94,13 @@ for (const [limitMs, limit] of [
 ] as const) {
   t.test(`every operation ends after ${limitMs} ms when the store or PD stops responding`, t =>
     play(t, shape, async c => {
-      const [noStore, noPd, cold] = [clientOn(c, 'no-store'), clientOn(c, 'no-pd'), clientOn(c, 'cold')]
+      const noStore = clientOn(c, 'no-store')
+      const noPd = clientOn(c, 'no-pd')
+      const cold = clientOn(c, 'cold')
       const raw = (client: KarstClient): Calls =>
         rawCalls({ raw: client.raw, destroyRange: client.destroyRange.bind(client) }, limit)
-      const [withoutStore, withoutPd] = [
-        { ...raw(noStore), ...(await txnCalls(noStore, limit)) },
-        await txnCalls(noPd, limit),
-      ]
+      const withoutStore = { ...raw(noStore), ...(await txnCalls(noStore, limit)) }
+      const withoutPd = await txnCalls(noPd, limit)
       c.cut('no-store', ['store-1'])
       c.cut('pd-1', ['no-pd', 'cold'])
       // A write on a connection that seems alive is undetermined as soon as the client drops that connection.
@@ -191,7 +189,8 @@ t.test('the limits of transactions that wait for a lock, and of one that is idle
 
 t.test('the locks of a client that has crashed expire after 20 s, or 3 s for an optimistic commit', t =>
   play(t, shape, async c => {
-    const [client, crashed] = [clientOn(c, 'client', 60_000), clientOn(c, 'crashed')]
+    const client = clientOn(c, 'client', 60_000)
+    const crashed = clientOn(c, 'crashed')
     await crashed.begin({ pessimistic: true }).lock(['pessimistic'])
     await crashed.beginLarge({ flushBytes: 1 }).put('large', 'v')
     const txn = crashed.begin({ onePc: false, asyncCommit: false })

@@ -1,16 +1,13 @@
-import { KarstClient } from '../../src/client/client.js'
-import type { ClientOptions } from '../../src/client/client.js'
+import { KarstClient, type ClientOptions } from '../../src/client/client.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Env } from '../../src/common/env.js'
 import { err } from '../../src/common/result.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/client/connect/connection.js'
-import { noLog } from '../../src/runtime/process/logging.js'
-import type { LogSink } from '../../src/runtime/process/logging.js'
+import { noLog, type LogSink } from '../../src/runtime/process/logging.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../src/transport/api.js'
 import type { RequestContext, RpcName, Requests } from '../../src/wire/messages.js'
-import { SimCluster } from './sim-cluster.js'
-import type { SimClusterOptions } from './sim-cluster.js'
+import { SimCluster, type SimClusterOptions } from './sim-cluster.js'
 
 /**
  * What becomes of a request. `mute`: it arrives, and its answer never does; `deaf`: nor does it; `lost`: the connection breaks after it

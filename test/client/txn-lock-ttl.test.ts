@@ -82,7 +82,8 @@ for (const [request, write] of Object.entries(firstLocks)) {
   t.test(`heartbeats that find no lock do not end a transaction whose ${request} has not arrived`, async t => {
     const world = await TxnWorld.start()
     const { cluster } = world
-    let [untilMs, heartbeats] = [cluster.nowMs + 4_000, 0]
+    let untilMs = cluster.nowMs + 4_000
+    let heartbeats = 0
     const writer = world.client(name => {
       if (name === 'KvTxnHeartBeat') heartbeats++
       return name === request && cluster.nowMs < untilMs ? 'broken' : 'served'

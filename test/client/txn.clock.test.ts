@@ -20,7 +20,8 @@ async function orphanLifeMs(name: string, jumpMs: number): Promise<number> {
   for (;;) {
     const begunMs = cluster.nowMs
     const startTs = await wire.now()
-    const [first, missing] = [put(`${name} ${startTs}`, 'never'), put('missing', '')]
+    const first = put(`${name} ${startTs}`, 'never')
+    const missing = put('missing', '')
     const { minCommitTs } = await wire.prewrite(startTs, [first], {
       lockTtl: BigInt(ttlMs),
       secondaries: [missing.key],

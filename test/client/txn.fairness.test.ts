@@ -87,7 +87,8 @@ cluster.test(
   'a commit without retries succeeds if the key is unchanged, and reports the conflict otherwise',
   async t => {
     for (const doWrite of [false, true]) {
-      const [txn, key] = [client.begin(), `once/${doWrite}`]
+      const txn = client.begin()
+      const key = `once/${doWrite}`
       txn.put(key, '1000')
       let outcome = ''
       const { ms, commits } = await against([key], doWrite, async () => {

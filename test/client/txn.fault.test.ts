@@ -4,8 +4,7 @@ import { KarstError } from '../../src/client/errors.js'
 import { CommitUndeterminedError, TxnEndedError } from '../../src/client/txn/errors.js'
 import type { TxnOptions } from '../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { TxnWorld } from './txn-kit.js'
-import type { Fate } from './txn-kit.js'
+import { TxnWorld, type Fate } from './txn-kit.js'
 import { rounds } from '../long.js'
 
 const world = await TxnWorld.start()
@@ -123,14 +122,16 @@ const opening = 100
 async function transfers(client: KarstClient, who: string, count: number, options: TxnOptions): Promise<number> {
   let done = 0
   for (let at = 0; at < count; at++) {
-    const [from, to] = [accounts[(at * 3 + who.length) % accounts.length]!, accounts[(at * 5 + 1) % accounts.length]!]
+    const from = accounts[(at * 3 + who.length) % accounts.length]!
+    const to = accounts[(at * 5 + 1) % accounts.length]!
     if (from === to) continue
     const isDone = await client
       .transact(
         async txn => {
           const read = async (key: string): Promise<number> =>
             Number(text(await (options.pessimistic ? txn.getForUpdate(key) : txn.get(key))))
-          const [left, right] = [await read(from), await read(to)]
+          const left = await read(from)
+          const right = await read(to)
           txn.put(from, String(left - 1))
           txn.put(to, String(right + 1))
           txn.put(`made/${who}`, String(Number(text(await txn.get(`made/${who}`)) ?? 0) + 1))

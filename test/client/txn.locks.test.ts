@@ -27,7 +27,8 @@ async function isHeld(key: string, waitMs: number): Promise<boolean> {
 test('a failed lock request has no effect: the acquired lock keeps the transaction alive, and expires with its client', async t => {
   await Promise.all(
     [true, false].map(async isAlive => {
-      const [wanted, got] = [`vain/${isAlive}`, `got/${isAlive}`]
+      const wanted = `vain/${isAlive}`
+      const got = `got/${isAlive}`
       const holder = begin()
       await holder.getForUpdate(wanted)
       let isDead = false
@@ -123,7 +124,9 @@ test('a transaction that waits for two locks may be in two deadlocks: each is re
     [0, 1],
     [1, 0],
   ]) {
-    const [first, second, third] = [begin(), begin(), begin()]
+    const first = begin()
+    const second = begin()
+    const third = begin()
     const others = [second, third]
     await first.getForUpdate('own')
     await second.getForUpdate('a side')

@@ -174,7 +174,8 @@ for (const first of ['reader', 'writer', 'locker'] as const) {
       deaths.map(async ([death, value, happens]) => {
         const name = `${death}, ${first}`
         const before = client.begin()
-        const [primary, secondary] = [`a ${name}`, `z ${name}`]
+        const primary = `a ${name}`
+        const secondary = `z ${name}`
         before.put(primary, 'old')
         before.put(secondary, 'old')
         await before.commit()

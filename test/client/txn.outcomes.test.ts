@@ -190,7 +190,8 @@ test('changing keys, values or options after a call changes nothing', async t =>
     const txn = client[kind](options)
     options.timeoutMs = -1
     const name = `alias/${kind}`
-    const [key, value] = [utf8(name), utf8('value')]
+    const key = utf8(name)
+    const value = utf8('value')
     const putting = txn.put(key, value)
     for (const bytes of [key, value]) bytes.fill(0)
     await putting

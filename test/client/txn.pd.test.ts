@@ -15,10 +15,14 @@ test('money moves between five hot accounts; none is lost or made', async t => {
     for (const name of accounts) txn.put(name, '100')
   })
   let isOver = false
-  let [done, bodies, repeats, moments] = [0, 0, 0, 0]
+  let done = 0
+  let bodies = 0
+  let repeats = 0
+  let moments = 0
   const movers = Array.from({ length: 6 }, async (_, who) => {
     for (let at = who; !isOver; at++) {
-      const [from, to] = [accounts[at % 5]!, accounts[(at * 2 + who + 1) % 5]!]
+      const from = accounts[at % 5]!
+      const to = accounts[(at * 2 + who + 1) % 5]!
       if (from === to) continue
       const seen = new Set<bigint | undefined>()
       await client.transact(

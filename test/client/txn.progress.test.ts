@@ -101,6 +101,7 @@ async function keyReadsOf(writes: number): Promise<number> {
 }
 
 void t.test('a short scan does not read all pending writes', async t => {
-  const [usual, tenfold] = [await keyReadsOf(100), await keyReadsOf(1_000)]
+  const usual = await keyReadsOf(100)
+  const tenfold = await keyReadsOf(1_000)
   t.ok(tenfold < 30 * usual, `${usual} and ${tenfold} reads`)
 })

@@ -85,7 +85,8 @@ for (const [stage, start] of Object.entries(blocked)) {
   test(`close, abort and rollback release the locks of a blocked ${stage}`, async t => {
     for (const exit of ['close', 'abort', 'rollback']) {
       for (const afterMs of [0, 1, 3, 300]) {
-        const [own, stop] = [new ObservedClient(cluster), new AbortController()]
+        const own = new ObservedClient(cluster)
+        const stop = new AbortController()
         const name = `${stage}/${exit}/${afterMs}`
         const holder = await holding(`z/${name}`)
         await own.client.snapshot().batchGet(['a', 'z'])
@@ -148,7 +149,9 @@ test("locks are released even if that takes longer than the client's timeout", a
 
 test('close settles calls that are in a back-off, and calls that come later', async t => {
   const own = new ObservedClient(cluster)
-  const [txn, snapshot, large] = [own.client.begin(), own.client.snapshot(), own.client.beginLarge()]
+  const txn = own.client.begin()
+  const snapshot = own.client.snapshot()
+  const large = own.client.beginLarge()
   own.deliver = () => 'broken'
   const running = [
     own.client.raw.get('k'),

@@ -4,8 +4,7 @@ import { KarstClient } from '../../src/client/client.js'
 import { TimeoutError } from '../../src/client/errors.js'
 import { LockTimeoutError } from '../../src/client/txn/errors.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { ts, tsLogicalBits } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, tsLogicalBits, type Ts } from '../../src/common/ids.js'
 import type { Row } from '../../src/common/encoding/rows.js'
 import type { RpcChannel } from '../../src/transport/api.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
@@ -218,7 +217,9 @@ test('readers pass a transaction that takes long, the younger one and then the o
       (await wire.prewrite(startTs, [put(name, 'after')], { primary: key(names[0]!), lockTtl: 60_000n })).errors,
       [],
     )
-  const [older, early, younger] = [await wire.now(), await wire.now(), await wire.now()]
+  const older = await wire.now()
+  const early = await wire.now()
+  const younger = await wire.now()
   const beganMs = cluster.nowMs
   for (const ts of [younger, older])
     t.same((await healthy.snapshot(ts).batchGet(names)).map(text), ['before', 'before'])

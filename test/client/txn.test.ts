@@ -54,7 +54,8 @@ for (const options of [
 }
 
 test('the first writer wins, and the other gets a retryable conflict', async t => {
-  const [first, second] = [client.begin(), client.begin()]
+  const first = client.begin()
+  const second = client.begin()
   await first.get('row')
   await second.get('row')
   first.put('row', 'first')
@@ -193,7 +194,8 @@ test('optimistic: the loser of a conflict goes next, so that no transaction star
 })
 
 test('a lock that is held: no wait, a short wait, and the transaction goes on', async t => {
-  const [holder, other] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
+  const holder = client.begin({ pessimistic: true })
+  const other = client.begin({ pessimistic: true })
   await holder.getForUpdate('held')
   await t.rejects(other.getForUpdate('held', { waitMs: 0 }), LockTimeoutError)
   await t.rejects(other.getForUpdate('held', { waitMs: 50 }), LockTimeoutError)
@@ -209,7 +211,8 @@ test('a lock that is held: no wait, a short wait, and the transaction goes on', 
 })
 
 test('a deadlock ends in one error with its keys, and transact runs the victim again', async t => {
-  const [left, right] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
+  const left = client.begin({ pessimistic: true })
+  const right = client.begin({ pessimistic: true })
   await left.getForUpdate('circle/l')
   await right.getForUpdate('circle/r')
   const results = await Promise.allSettled([left.getForUpdate('circle/r'), right.getForUpdate('circle/l')])

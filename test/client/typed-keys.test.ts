@@ -3,8 +3,15 @@ import assert from 'node:assert/strict'
 import t from 'tap'
 import type { RawClient } from '../../src/client/raw-client.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
-import { bigInteger, boolean, bytes, double, integer, text } from '../../src/client/typed/key-elements.js'
-import type { KeyElement } from '../../src/client/typed/key-elements.js'
+import {
+  bigInteger,
+  boolean,
+  bytes,
+  double,
+  integer,
+  text,
+  type KeyElement,
+} from '../../src/client/typed/key-elements.js'
 import { rawKeys, txnKeys } from '../../src/client/typed/typed-keys.js'
 import { compareBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { fc } from '../fast-check.js'
@@ -102,7 +109,8 @@ t.test('an invalid key or element is rejected with a message', async t => {
 
 /** Never run: the compiler is the test (`npm run check -- types`). */
 export function mixed(raw: RawClient, txn: Transaction): void {
-  const [ours, theirs] = [rawKeys('k', text).key('a'), txnKeys('k', text).key('a')]
+  const ours = rawKeys('k', text).key('a')
+  const theirs = txnKeys('k', text).key('a')
   void raw.get(ours)
   txn.put(theirs, 'x')
   // @ts-expect-error a key of transactions

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { z } from 'zod'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
-import { codecs, integer, rawKeys, text, txnKeys } from '../../src/index.js'
-import type { StandardSchema } from '../../src/index.js'
+import { codecs, integer, rawKeys, text, txnKeys, type StandardSchema } from '../../src/index.js'
 import { ObservedClient } from './observed-client.js'
 import { TxnWorld } from './txn-kit.js'
 
@@ -93,8 +92,10 @@ for (const isAsync of [false, true]) {
   })
 
   cluster.test(`${kind} refuses a bad value in every write and every read`, async t => {
-    const [plain, rawPlain] = [txnKeys(`bad-${isAsync}`, integer), rawKeys(`bad-${isAsync}`, integer)]
-    const [users, rawUsers] = [plain.withValues(codec), rawPlain.withValues(codec)]
+    const plain = txnKeys(`bad-${isAsync}`, integer)
+    const rawPlain = rawKeys(`bad-${isAsync}`, integer)
+    const users = plain.withValues(codec)
+    const rawUsers = rawPlain.withValues(codec)
     const large = client.beginLarge()
     const writes: (() => Promise<unknown>)[] = [
       () => client.transact(txn => txn.put(users.key(1), nameless)),
@@ -288,7 +289,8 @@ cluster.test('a snapshot that follows an add has the writes of all earlier adder
 
 cluster.test('an add does not hide a conflict of the other calls on its key', async t => {
   const key = counters.key('guarded')
-  const [guarded, overwriting] = [client.begin(), client.begin()]
+  const guarded = client.begin()
+  const overwriting = client.begin()
   await guarded.getForUpdate(key)
   const stale = (await overwriting.get(key)) ?? 0
   await client.add(key, 5)
@@ -370,7 +372,8 @@ cluster.test('an add with a fence needs its lock', async t => {
 cluster.test('every write stores the output of a schema, if the codec says so', async t => {
   let ids = 0
   const codec = codecs.json(z.object({ id: z.number().default(() => ++ids) }))
-  const [items, rawItems] = [txnKeys('output', integer).withValues(codec), rawKeys('output', integer).withValues(codec)]
+  const items = txnKeys('output', integer).withValues(codec)
+  const rawItems = rawKeys('output', integer).withValues(codec)
   await client.transact(txn => {
     txn.put(items.key(1), {})
     txn.insert(items.key(2), {})

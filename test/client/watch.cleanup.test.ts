@@ -19,7 +19,8 @@ function observedClient(): {
 } {
   const env = cluster.machine()
   const connection = cluster.connection(env)
-  const [timers, polls] = [new Set<Timer>(), { sent: 0, open: 0 }]
+  const timers = new Set<Timer>()
+  const polls = { sent: 0, open: 0 }
   const setTimer = (ms: number, run: () => void): Timer => {
     const inner = env.setTimer(ms, () => {
       timers.delete(timer)
@@ -127,7 +128,8 @@ for (const [exit, outcome] of Object.entries(exits)) {
 
 test('the barrier moves up at once when the oldest watch ends', async t => {
   const client = world.client()
-  const [older, newer] = [await pd.tso(1), await pd.tso(1)]
+  const older = await pd.tso(1)
+  const newer = await pd.tso(1)
   await writer.transact(txn => {
     txn.put('barrier', '')
   })

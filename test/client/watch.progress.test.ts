@@ -42,7 +42,9 @@ test("after a writer dies with many two-region commits in flight, watches contin
   await Promise.all(
     Array.from({ length: 200 }, async (_, at) => {
       const startTs = await wire.now()
-      const [primary, near, far] = [`dead/a${at}`, `dead/b${at}`, `dead/z${at}`]
+      const primary = `dead/a${at}`
+      const near = `dead/b${at}`
+      const far = `dead/z${at}`
       const isAsync = at % 4 >= 2
       await wire.prewrite(startTs, [put(primary, ''), put(near, '')], {
         secondaries: isAsync ? [key(near), key(far)] : undefined,

@@ -1,12 +1,20 @@
 /** Watches in whole transactions, their positions, `close`, and typed values. */
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { codecs, integer, txnKeys } from '../../src/index.js'
-import type { Change, StandardSchema, Watch, WatchEvent } from '../../src/index.js'
+import {
+  codecs,
+  integer,
+  txnKeys,
+  type Change,
+  type StandardSchema,
+  type Watch,
+  type WatchEvent,
+} from '../../src/index.js'
 import { engineKey, TxnWorld } from './txn-kit.js'
 
 const world = await TxnWorld.start()
 const { test, pause } = world.cluster
-const [client, writer] = [world.client(), world.client()]
+const client = world.client()
+const writer = world.client()
 
 async function write(rows: Readonly<Record<string, string | undefined>>): Promise<bigint> {
   const txn = writer.begin()
@@ -50,7 +58,8 @@ test('the state, its end, and then whole transactions across regions', async t =
 })
 
 test('a transaction of several responses arrives whole, or ends the watch just before it', async t => {
-  const [whole, limited] = [client.watch({ prefix: 'b/' }), client.watch({ prefix: 'b/' })]
+  const whole = client.watch({ prefix: 'b/' })
+  const limited = client.watch({ prefix: 'b/' })
   const events = limited.transactions({ bytesMax: 1 << 20 })
   await pause(10)
   const before = await write({ 'b/small': '1' })
@@ -73,7 +82,8 @@ test('a watch does not buffer a large transaction of one region while it waits f
   await write(Object.fromEntries(Array.from({ length: 30 }, (_, at) => [`g/2/${at}`, 'v'.repeat(300_000)])))
   await pause(100)
   const ahead = (await client.pd.getRegion(engineKey('g/2')))!.region.regionId
-  let [polls, isStuck] = [0, true]
+  let polls = 0
+  let isStuck = true
   const slow = world.client((name, { regionId }) => {
     if (name === 'KvWatch' && regionId === ahead) polls++
     return isStuck && name === 'KvWatch' && regionId !== ahead ? 'deaf' : 'served'

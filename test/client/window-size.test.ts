@@ -1,6 +1,5 @@
 import t from 'tap'
-import { WindowSize } from '../../src/client/flow/window-size.js'
-import type { Sample } from '../../src/client/flow/window-size.js'
+import { WindowSize, type Sample } from '../../src/client/flow/window-size.js'
 
 const targetMs = 300
 const running = (ahead: number, ms: number): Sample => ({ ahead, tookMs: ms, serverMs: ms, hasBase: true, targetMs })

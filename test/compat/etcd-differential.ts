@@ -39,7 +39,8 @@ async function onEtcd(script: Script): Promise<string[]> {
     ],
     { stdio: 'ignore' },
   )
-  const [closed, client] = [once(child, 'close'), new EtcdClient(url)]
+  const closed = once(child, 'close')
+  const client = new EtcdClient(url)
   try {
     await waitFor('etcd', patienceMs, () =>
       fetch(`${url}/health`).then(

@@ -1,7 +1,8 @@
 import t from 'tap'
 import { cacheBytesOf } from '../../src/config/cache-size.js'
 
-const [mib, gib] = [1 << 20, 2 ** 30]
+const mib = 1 << 20
+const gib = 2 ** 30
 
 t.test('caches are as large as asked for, or a tenth of the memory within bounds', async t => {
   t.equal(cacheBytesOf(300 * mib, 2 * gib), 300 * mib)

@@ -1,7 +1,6 @@
 /** What HUP makes of a changed configuration. */
 import t from 'tap'
-import { loadConfig } from '../../src/config/load.js'
-import type { ConfigValues } from '../../src/config/load.js'
+import { loadConfig, type ConfigValues } from '../../src/config/load.js'
 import { LiveConfig } from '../../src/config/live.js'
 import { storeSchema } from '../../src/config/store-schema.js'
 

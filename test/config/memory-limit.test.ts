@@ -1,8 +1,7 @@
 // The defaults that follow from memory-usage-limit, and from the machine.
 import t from 'tap'
 import { LiveConfig } from '../../src/config/live.js'
-import { ConfigValues, loadConfig, mustLoadConfig } from '../../src/config/load.js'
-import type { ConfigInput } from '../../src/config/load.js'
+import { ConfigValues, loadConfig, mustLoadConfig, type ConfigInput } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
 import { raftConfig } from '../../src/config/raft-settings.js'
 import { storeSchema } from '../../src/config/store-schema.js'
@@ -10,8 +9,11 @@ import { memoryOptionsOf } from '../../src/config/tuning-fields.js'
 import { automaticCount, dividedValues, ownResources } from '../../src/supervisor/resources.js'
 import { missingNodeFlags, workerNodeFlags } from '../../src/server/process/nodejs-flags.js'
 
-const [mib, gib] = [2 ** 20, 2 ** 30]
-const [limit, cache, semiSpace] = ['memory-usage-limit', 'storage.block-cache.capacity', 'server.semi-space-size']
+const mib = 2 ** 20
+const gib = 2 ** 30
+const limit = 'memory-usage-limit'
+const cache = 'storage.block-cache.capacity'
+const semiSpace = 'server.semi-space-size'
 const machine = { memoryBytes: 256 * gib, memoryLimitBytes: Infinity }
 
 const store = (keys: ConfigInput['keys'], more: Partial<ConfigInput> = {}): ConfigValues =>
@@ -140,7 +142,8 @@ void t.test("Node gets the flag unless it needs none, or has the operator's", as
 void t.test(
   'the budgets for kept Raft entries follow the memory, and a size limit that the operator has set',
   async t => {
-    const [size, purge] = ['raftstore.raft-log-gc-size-limit', 'raft-engine.purge-threshold']
+    const size = 'raftstore.raft-log-gc-size-limit'
+    const purge = 'raft-engine.purge-threshold'
     t.has(raftConfig(store({ [limit]: '1GiB' })), { keptLogBytesMax: 10 * gib, keptIndexBytesMax: 64 * mib })
     t.equal(raftConfig(store({ [size]: '128MiB' })).keptLogBytesMax, 128 * mib)
     t.equal(raftConfig(store({ [size]: '128MiB', [purge]: '2GiB' })).keptLogBytesMax, 2 * gib)

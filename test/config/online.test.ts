@@ -160,7 +160,8 @@ t.test('on a cluster', async t => {
     storeConfig: { 'raftstore.split-region-check-tick-interval': '100ms' },
   })
   t.teardown(() => cluster.close())
-  const [client, store] = [cluster.client(), cluster.stores[0]!]
+  const client = cluster.client()
+  const store = cluster.stores[0]!
   const post = async (address: string, body: unknown, headers = {}): Promise<string> => {
     const response = await fetch(`http://${address}/config`, { method: 'POST', body: JSON.stringify(body), headers })
     return `${response.status} ${await response.text()}`

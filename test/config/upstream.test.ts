@@ -5,8 +5,7 @@ import t from 'tap'
 import { lastLevelCompression } from '../../src/config/compression-fields.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import type { Schema } from '../../src/config/fields.js'
-import { loadConfig } from '../../src/config/load.js'
-import type { ConfigInput, ConfigValues } from '../../src/config/load.js'
+import { loadConfig, type ConfigInput, type ConfigValues } from '../../src/config/load.js'
 import { parseChanges } from '../../src/config/online.js'
 import { pdSchema, pdSettings } from '../../src/config/pd-schema.js'
 import { raftConfig } from '../../src/config/raft-settings.js'
@@ -17,7 +16,8 @@ import { cacheBytesOf } from '../../src/config/cache-size.js'
 import { withinCapacity } from '../../src/datadir/capacity.js'
 import { folder } from '../cli/kit.js'
 
-const [mib, gib] = [2 ** 20, 2 ** 30]
+const mib = 2 ** 20
+const gib = 2 ** 30
 const scratchFile = join(t.testdir(), 'a.toml')
 const hasData = { exists: () => true }
 
@@ -211,7 +211,8 @@ t.test('caches stay within the memory limit of the cgroup or of one of its ances
     }
     return cgroupMemoryLimit(root)
   }
-  const [self, sys] = ['proc/self/cgroup', 'sys/fs/cgroup']
+  const self = 'proc/self/cgroup'
+  const sys = 'sys/fs/cgroup'
   t.equal(
     limitOf({
       [self]: '0::/db.slice/a',

@@ -2,17 +2,30 @@
 import assert from 'node:assert/strict'
 import { Compiler } from '../../src/coprocessor/expr/compile.js'
 import type { Family } from '../../src/coprocessor/expr/signature.js'
-import { batchRowsMax, firstRows, newVector, setValue, valueAt } from '../../src/coprocessor/expr/vector.js'
-import type { Batch, Selection, Vector } from '../../src/coprocessor/expr/vector.js'
+import {
+  batchRowsMax,
+  firstRows,
+  newVector,
+  setValue,
+  valueAt,
+  type Batch,
+  type Selection,
+  type Vector,
+} from '../../src/coprocessor/expr/vector.js'
 import type { CallExpression, ConstantExpression, Expression } from '../../src/coprocessor/plan/expression.js'
-import { Context, SqlMode, StatementFlag, selectSession } from '../../src/coprocessor/types/context.js'
-import type { Host, Session, Warning } from '../../src/coprocessor/types/context.js'
+import {
+  Context,
+  SqlMode,
+  StatementFlag,
+  selectSession,
+  type Host,
+  type Session,
+  type Warning,
+} from '../../src/coprocessor/types/context.js'
 import { decimalOf } from '../../src/coprocessor/types/decimal-text.js'
 import { SqlError } from '../../src/coprocessor/types/errors.js'
-import { FieldFlag, MysqlType, fieldType, kindOf } from '../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../src/coprocessor/types/field-type.js'
-import { encodeUtf8, toInt } from '../../src/coprocessor/types/values.js'
-import type { Int, Value } from '../../src/coprocessor/types/values.js'
+import { FieldFlag, MysqlType, fieldType, kindOf, type FieldType } from '../../src/coprocessor/types/field-type.js'
+import { encodeUtf8, toInt, type Int, type Value } from '../../src/coprocessor/types/values.js'
 
 export const types = {
   int: fieldType(MysqlType.longLong),

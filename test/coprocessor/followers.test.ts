@@ -21,7 +21,8 @@ const cluster = await startCluster({
   pdConfig: { 'grpc-addr': anyPort, 'replication.max-replicas': 2 },
 })
 await cluster.settled()
-const [endpoint, client] = [await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!), cluster.client({ timeoutMs: 120_000 })]
+const endpoint = await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!)
+const client = cluster.client({ timeoutMs: 120_000 })
 const { region, leader } = await endpoint.pd.call('GetRegion', {
   header: endpoint.members.header,
   regionKey: encodeBytes(keyOf(1, 0)),

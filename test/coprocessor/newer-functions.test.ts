@@ -63,7 +63,8 @@ t.test('TIMESTAMPDIFF counts whole units', t => {
   const difference = (unit: string, start: string, end: string): string =>
     show(call('TimestampDiff', types.int, text(unit), datetime(start), datetime(end)))
   const units = ['YEAR', 'QUARTER', 'MONTH', 'WEEK', 'DAY', 'HOUR', 'MINUTE', 'SECOND']
-  const [start, end] = ['2023-01-31 12:00:00.5', '2024-01-31 12:00:00']
+  const start = '2023-01-31 12:00:00.5'
+  const end = '2024-01-31 12:00:00'
   t.equal(units.map(unit => difference(unit, start, end)).join(' '), '0 3 11 52 364 8759 525599 31535999')
   t.equal(units.map(unit => difference(unit, end, start)).join(' '), '0 -3 -11 -52 -364 -8759 -525599 -31535999')
   t.equal(difference('MICROSECOND', '0001-01-01', '9999-12-31 23:59:59.999999'), '315537897599999999')

@@ -121,7 +121,8 @@ void t.test('a branch that is not taken neither fails nor warns', async t => {
     t.equal(show(toInt(signature, ...args), strictDml), '1', signature)
   t.equal(show(toInt('LogicalAnd', int(0), failing), strictDml), '0')
   const a = column(0, types.int)
-  const [choice, rows] = [toInt('IfInt', a, int(7), failing), [[1], [0], [1], [0], [1]]]
+  const choice = toInt('IfInt', a, int(7), failing)
+  const rows = [[1], [0], [1], [0], [1]]
   for (const session of [selectSession, strictDml]) evaluator.checkPlans(choice, [types.int], rows, session)
   const mixed = evaluator.rows(choice, [types.int], rows)
   t.same([mixed.values, mixed.warnings.length], [[7, null, 7, null, 7], 2])
@@ -170,7 +171,8 @@ void t.test('decimal encodings', async t => {
 })
 
 void t.test('equal decimals have one hash key, and others differ', async t => {
-  const [compare, keyOf] = [comparatorOf(types.decimal), hashKeyOf(types.decimal)]
+  const compare = comparatorOf(types.decimal)
+  const keyOf = hashKeyOf(types.decimal)
   await t.resolves(
     fc.assert(
       fc.property(decimals, fc.nat(20), (value, zeros) => {

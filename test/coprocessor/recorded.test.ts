@@ -3,23 +3,26 @@ import { isDeepStrictEqual } from 'node:util'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { signatures } from '../../src/coprocessor/functions/registry.js'
-import { StatementFlag, selectSession } from '../../src/coprocessor/types/context.js'
-import type { Warning } from '../../src/coprocessor/types/context.js'
+import { StatementFlag, selectSession, type Warning } from '../../src/coprocessor/types/context.js'
 import { decimalOf } from '../../src/coprocessor/types/decimal-text.js'
 import { Decimal } from '../../src/coprocessor/types/decimal.js'
 import { Duration } from '../../src/coprocessor/types/duration.js'
-import { kindOf } from '../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../src/coprocessor/types/field-type.js'
+import { kindOf, type FieldType } from '../../src/coprocessor/types/field-type.js'
 import { formatJson, parseJson } from '../../src/coprocessor/types/json-text.js'
 import { Json } from '../../src/coprocessor/types/json.js'
 import { Time } from '../../src/coprocessor/types/time.js'
-import { toInt } from '../../src/coprocessor/types/values.js'
-import type { Value } from '../../src/coprocessor/types/values.js'
+import { toInt, type Value } from '../../src/coprocessor/types/values.js'
 import { call, Evaluator, int, literal, testHost, text as textLiteral, types } from './evaluate.js'
 import { knownDifference } from './known-differences.js'
 import { pushedSignatures } from './pushed-signatures.js'
-import { recordingsFolder } from './recordings.js'
-import type { RecordedCall, RecordedCase, RecordedOutcome, RecordedProblem, Recording } from './recordings.js'
+import {
+  recordingsFolder,
+  type RecordedCall,
+  type RecordedCase,
+  type RecordedOutcome,
+  type RecordedProblem,
+  type Recording,
+} from './recordings.js'
 
 const families = [Object.fromEntries(signatures)]
 

@@ -5,8 +5,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { Step } from '../../src/coprocessor/plan/plan.js'
 import { RequestType } from '../../src/coprocessor/tipb/request.js'
 import type { KeyRange, Request, Response } from '../../src/kvproto/generated/coprocessor.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { eventually, range, Regions } from '../client/table/kit.js'
 import { temporaryFolder } from '../engine/helpers.js'
@@ -18,7 +17,8 @@ import { dagRequest, Fields, nestedRequest } from './plans/kit.js'
 
 useSteadyClock()
 
-const [anyPort, folder] = ['127.0.0.1:0', temporaryFolder()]
+const anyPort = '127.0.0.1:0'
+const folder = temporaryFolder()
 const cluster = await startCluster({
   stores: 1,
   dataDir: folder.path,
@@ -31,11 +31,9 @@ const cluster = await startCluster({
     'raftstore.pd-store-heartbeat-tick-interval': '200ms',
   },
 })
-const [endpoint, regions, client] = [
-  await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!),
-  new Regions(cluster),
-  cluster.client({ timeoutMs: 120_000 }),
-]
+const endpoint = await OpenEndpoint.at(cluster.pdGrpcAddresses[0]!)
+const regions = new Regions(cluster)
+const client = cluster.client({ timeoutMs: 120_000 })
 t.teardown(async () => {
   endpoint.close()
   await cluster.close()
@@ -64,7 +62,8 @@ async function paged(
   whole: KeyRange,
   onLock?: (response: Response) => Promise<void>,
 ): Promise<Response[]> {
-  const [pages, startTs] = [[] as Response[], await timestamp()]
+  const pages = [] as Response[]
+  const startTs = await timestamp()
   for (let { start } = whole; ;) {
     const page = await send({ startTs, ...fields, ranges: [{ start, end: whole.end }] })
     if (page.locked !== undefined) {
@@ -127,7 +126,8 @@ void t.test('ranges that are unordered, overlapping, empty or outside the region
 })
 
 void t.test('a lock in the middle of paging repeats no row', async t => {
-  const [startVersion, key] = [await timestamp(), keyOf(1, 600)]
+  const startVersion = await timestamp()
+  const key = keyOf(1, 600)
   const { errors } = await tikv.call('KvPrewrite', {
     context,
     mutations: [{ op: 1, key }],
@@ -169,7 +169,8 @@ void t.test("TiDB's cache hits only if nothing is newer than the reader", async 
   const before = await cached({ startTs: old })
   t.same([numbersOf(before), before.canBeCached, numbersOf(fresh)], [[999], false, [999, 1_001]])
   t.match(await cached({ cacheIfMatchVersion: fresh.cacheLastVersion }), { isCacheHit: true, data: { length: 0 } })
-  const [startVersion, key] = [await timestamp(), keyOf(1, 1_003)]
+  const startVersion = await timestamp()
+  const key = keyOf(1, 1_003)
   await tikv.call('KvPrewrite', {
     context,
     mutations: [{ op: 1, key }],

@@ -26,9 +26,14 @@ const show = (expression: Expression, session = selectSession): string =>
     decodeUtf8(value instanceof Json ? formatJson(value) : (value as string).toString()),
   )
 
-const [bin, general, unicode, unicode900, binary, frameworkOff, gbkBin, gbkChinese] = [
-  -46, -45, -224, -255, -63, 45, -87, -28,
-]
+const bin = -46
+const general = -45
+const unicode = -224
+const unicode900 = -255
+const binary = -63
+const frameworkOff = 45
+const gbkBin = -87
+const gbkChinese = -28
 const jsonType = fieldType(MysqlType.json)
 const json = (source: string | null): Expression =>
   literal(jsonType, source === null ? null : parseJson(encodeUtf8(source)))

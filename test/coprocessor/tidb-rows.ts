@@ -67,7 +67,8 @@ function compactValue(cell: NonNullable<Cell>): Buffer {
 
 export function rowV2(cells: Cells): Buffer {
   const ids = Object.keys(cells).map(Number)
-  const [present, nulls] = [ids.filter(id => cells[id] !== null), ids.filter(id => cells[id] === null)]
+  const present = ids.filter(id => cells[id] !== null)
+  const nulls = ids.filter(id => cells[id] === null)
   const values = present.map(id => compactValue(cells[id]!))
   let end = 0
   const ends = values.map(value => (end += value.length))

@@ -26,7 +26,8 @@ async function boardOf(stores: number, regions: number): Promise<ModelBoard> {
 
 t.test("keys are decoded: raw, transactional, TiDB's rows and indexes, in both versions of the API", async t => {
   const hex = (text: string): Uint8Array => fromHex(text.replaceAll(' ', ''))!
-  const [bare, table] = [new V1Keys('1'), '74 800000000000002d']
+  const bare = new V1Keys('1')
+  const table = '74 800000000000002d'
   const cases: readonly (readonly [Uint8Array, string])[] = [
     [wireKeyOfText(0, 'user/ü'), 'raw user/ü'],
     [wireKeyOfText(7, 'a\n'), 'raw:7 a\\x0a'],
@@ -163,7 +164,8 @@ t.test(
       (await board.ask('regions', `start=${tiles[5]!.start.hex}&end=${tiles[6]!.start.hex}`)).tiles.length,
       tiles[5]!.count,
     )
-    let [keys, found] = ['', 0]
+    let keys = ''
+    let found = 0
     for (let zooms = 0; zooms < 3; zooms++) {
       const {
         columns: [column],

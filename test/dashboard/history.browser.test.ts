@@ -13,13 +13,15 @@ import { RawGrpc } from '../gateway/raw-grpc.js'
 
 const cluster = await NodeCluster.start(t, ['--set', 'replication.max-replicas=1'])
 const { pd } = cluster.connection
-const [config, logFile] = [cluster.path('node.toml'), cluster.path('logs/node.log')]
+const config = cluster.path('node.toml')
+const logFile = cluster.path('logs/node.log')
 const settings =
   'node.stores = 2\nstorage.reserve-space = "0"\n[log.file]\nmax-size = 1\nmax-backups = 1\nmax-days = 7\n'
 writeFileSync(config, settings)
 const flags = ['--data-dir', 'a', '--addr', '127.0.0.1:0', '--config', config, '--log-file', logFile]
 const [browser, node] = await Promise.all([launch(t), cluster.node(flags)])
-const [first, second] = [node.stores[0]!, node.stores[1]!]
+const first = node.stores[0]!
+const second = node.stores[1]!
 const host = (await pd.getStores())[0]!.labels['host']!
 
 const run = (...words: string[]): ReturnType<typeof karst> => karst([...words, '--pd', cluster.pdAddress])

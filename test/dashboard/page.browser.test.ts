@@ -4,8 +4,7 @@ import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import axe from 'axe-core'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { countText, durationText } from '../../src/dashboard/format.js'
 import { createClusterSecretFile } from '../../src/security/cluster-secret.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
@@ -372,7 +371,8 @@ t.test('one browser session on a playground under load', async t => {
 })
 
 t.test('fault buttons need a playground, remote access needs the token, and a missing PD is reported', async t => {
-  const [file, token] = [join(folder(t), 'token'), createHash('sha256').update('a token').digest('base64')]
+  const file = join(folder(t), 'token')
+  const token = createHash('sha256').update('a token').digest('base64')
   writeFileSync(file, token, { mode: 0o600 })
   const cluster = await startCluster({ stores: 1, pdConfig: { 'security.status-token-file': file } })
   t.teardown(() => cluster.close())

@@ -68,7 +68,8 @@ t.test('nothing is written through a symbolic link', async t => {
   t.same([readFileSync(identity, 'utf8'), readFileSync(target, 'utf8')], ['{}', 'precious'])
 
   const withPlaceholder = linked('space_placeholder_file')
-  const [other, control] = [new Placeholder(withPlaceholder, 1 << 20), new Placeholder(folder(t), 1 << 20)]
+  const other = new Placeholder(withPlaceholder, 1 << 20)
+  const control = new Placeholder(folder(t), 1 << 20)
   for (const placeholder of [other, control]) placeholder.watch({ capacityBytes: 1e12, availableBytes: 1e12 })
   if (existsSync('/usr/bin/fallocate')) await waitFor('a placeholder', 60_000, () => control.isHeld || undefined)
   other.watch({ capacityBytes: 1e12, availableBytes: 0 })

@@ -1,13 +1,10 @@
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { connect, createServer } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { storeId } from '../../src/common/ids.js'
-import { startCluster } from '../../src/index.js'
-import type { Cluster, ClusterOptions } from '../../src/index.js'
+import { startCluster, type Cluster, type ClusterOptions } from '../../src/index.js'
 import { mustLoadConfig } from '../../src/config/load.js'
 import { storeSchema, storeSettings } from '../../src/config/store-schema.js'
 import { createClusterSecretFile, openClusterSecret } from '../../src/security/cluster-secret.js'
@@ -193,7 +190,8 @@ t.test('a store whose log, data or file is gone, or of another store, does not s
   await cluster.client().raw.put('a', '1')
   await cluster.stopStore(0)
   await cluster.stopStore(1)
-  const [one, two] = [join(dataDir, 'store-1'), join(dataDir, 'store-2')]
+  const one = join(dataDir, 'store-1')
+  const two = join(dataDir, 'store-2')
   const copy = (name: string): string => {
     const path = join(dataDir, name)
     cpSync(one, path, { recursive: true })

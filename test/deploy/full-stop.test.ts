@@ -19,7 +19,9 @@ import { Model, release } from './model.js'
 import * as services from './services-model.js'
 
 const root = folder(t)
-const [old, floor, next] = [release('0.7.0-1'), release('0.8.0-1'), release('0.10.0-1')]
+const old = release('0.7.0-1')
+const floor = release('0.8.0-1')
+const next = release('0.10.0-1')
 const remedy =
   /karst 0\.7\.0-1 on .* is older than 0\.8\.0.* run `karst cluster stop`, .*`karst cluster upgrade PACKAGE`/
 let models = 0

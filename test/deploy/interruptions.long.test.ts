@@ -8,7 +8,8 @@ import { assertSettled, interruptEverywhere, runningCount, set, stopAll, texts }
 import { Model, release } from './model.js'
 
 const root = folder(t)
-const [old, next] = [release('0.8.0-1'), release('0.10.0-1')]
+const old = release('0.8.0-1')
+const next = release('0.10.0-1')
 let models = 0
 const blank = (count = 3): Model => new Model(join(root, String(models++)), count)
 const redeploy = (model: Model): Promise<boolean> => deploy(model.session, old, [])

@@ -1,7 +1,6 @@
 /** How the tests of the commands edit a model, and what they assert about it. */
 import assert from 'node:assert/strict'
-import { configPathOf } from '../../src/deploy/layout.js'
-import type { Service } from '../../src/deploy/layout.js'
+import { configPathOf, type Service } from '../../src/deploy/layout.js'
 import { status, stop } from '../../src/deploy/operations.js'
 import { isLong } from '../long.js'
 import type { Model } from './model.js'

@@ -9,8 +9,7 @@ import { sha256Of } from '../../src/deploy/checks.js'
 import type { World } from '../../src/deploy/executor.js'
 import { isBelowFloor, isOlder } from '../../src/deploy/floor.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../src/deploy/folder.js'
-import { configPathOf, hostPaths, instanceOf, services, unitOf } from '../../src/deploy/layout.js'
-import type { Service } from '../../src/deploy/layout.js'
+import { configPathOf, hostPaths, instanceOf, services, unitOf, type Service } from '../../src/deploy/layout.js'
 import type { LiveCluster, LiveGrant } from '../../src/deploy/live-cluster.js'
 import type { DebianPackage } from '../../src/deploy/scripts.js'
 import type { Session } from '../../src/deploy/session.js'
@@ -152,7 +151,8 @@ export class Model {
     }
     this.#effect(() => {
       for (const [, action, name] of script.matchAll(/^systemctl (stop|reload) karst-(pd|node)@/gm)) {
-        const [service, started] = [name as Service, host.running.get(name as Service)]
+        const service = name as Service
+        const started = host.running.get(name as Service)
         host.crashing.delete(service)
         if (action === 'stop' && !this.allowsOutage) this.#assertSafeToStop(host, service)
         if (action === 'stop') host.running.delete(service)
@@ -160,10 +160,8 @@ export class Model {
       }
       for (const [, text, path] of script.matchAll(/^printf %s ('(?:[^']|'\\'')*') > (\S+)\.new$/gm))
         host.files.set(path!, unquoted(text!))
-      const [staged, installed] = [
-        /# version ([\w.-]+)/.exec(script)?.[1],
-        /with_apt install --reinstall \S+\/(\S+)\.deb/.exec(script)?.[1],
-      ]
+      const staged = /# version ([\w.-]+)/.exec(script)?.[1]
+      const installed = /with_apt install --reinstall \S+\/(\S+)\.deb/.exec(script)?.[1]
       if (staged !== undefined) host.stagedPd = staged
       if (script.includes('karst-upgrade.conf.old')) host.stagedPd = ''
       if (installed !== undefined) {
@@ -339,7 +337,8 @@ export class Model {
     grant: async (name, named, access) => {
       if (typeof named === 'string' && !this.keyspaces.includes(named)) this.keyspaces.push(named)
       const keyspace = typeof named === 'string' ? this.keyspaces.indexOf(named) : named
-      const [key, keyspaceName] = [`${name} ${keyspace}`, this.keyspaces[keyspace] ?? null]
+      const key = `${name} ${keyspace}`
+      const keyspaceName = this.keyspaces[keyspace] ?? null
       this.#effect(() =>
         access === undefined ? this.grants.delete(key) : this.grants.set(key, { name, keyspace, keyspaceName, access }),
       )

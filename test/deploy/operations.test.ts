@@ -5,8 +5,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { configPathOf, founderDropInOf, hostPaths, instanceOf } from '../../src/deploy/layout.js'
-import { healthOf } from '../../src/deploy/live-cluster.js'
-import type { StatusJson } from '../../src/deploy/live-cluster.js'
+import { healthOf, type StatusJson } from '../../src/deploy/live-cluster.js'
 import { deploy, render, renewCertificates, restart, status, upgrade } from '../../src/deploy/operations.js'
 import { clientFiles } from '../../src/deploy/render.js'
 import { readState, statePath } from '../../src/deploy/state.js'
@@ -15,7 +14,8 @@ import { assertSettled, interruptEverywhere } from './model-checks.js'
 import { Model, release } from './model.js'
 
 const root = folder(t)
-const [old, next] = [release('0.8.0-1'), release('0.10.0-1')]
+const old = release('0.8.0-1')
+const next = release('0.10.0-1')
 let models = 0
 const blank = (count = 3, tls = false): Model => new Model(join(root, String(models++)), count, tls)
 
@@ -505,7 +505,8 @@ t.test('a command that has lost its locks changes nothing, and a forced restart 
 
 t.test('render guards a sole founder that gets other members', async t => {
   const model = blank(1)
-  const [target, guard] = [join(model.path, 'out'), join(model.path, 'out/10.0.0.1', founderDropInOf('10.0.0.1'))]
+  const target = join(model.path, 'out')
+  const guard = join(model.path, 'out/10.0.0.1', founderDropInOf('10.0.0.1'))
   await render(model.session.folder, target)
   t.notOk(existsSync(guard))
   addHost(model)
@@ -516,7 +517,8 @@ t.test('render guards a sole founder that gets other members', async t => {
 t.test('certificates', async t => {
   const model = await deployed(3, true)
   const certificate = (): X509Certificate => new X509Certificate(model.host(2).files.get('/etc/karst/tls/node.pem')!)
-  const [before, caKey] = [certificate(), model.session.folder.credentials.pem('ca-key')]
+  const before = certificate()
+  const caKey = model.session.folder.credentials.pem('ca-key')
   t.equal(before.subjectAltName, 'IP Address:10.0.0.2')
   t.notOk(
     [...model.hosts.values()].some(host => [...host.files.values()].includes(caKey)),

@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import t from 'tap'
-import { configPathOf } from '../../src/deploy/layout.js'
-import type { Service } from '../../src/deploy/layout.js'
+import { configPathOf, type Service } from '../../src/deploy/layout.js'
 import { allowsRestart } from '../../src/deploy/live-cluster.js'
 import { deploy, reload, restart, start, stop, upgrade } from '../../src/deploy/operations.js'
 import { isDead, outstanding, stillAway } from '../../src/deploy/restart-safety.js'
@@ -14,7 +13,8 @@ import { assertSettled, runningCount, set, stopAll, texts } from './model-checks
 import { Model, release } from './model.js'
 
 const root = folder(t)
-const [old, next] = [release('0.8.0-1'), release('0.10.0-1')]
+const old = release('0.8.0-1')
+const next = release('0.10.0-1')
 let models = 0
 const blank = (count = 3): Model => new Model(join(root, String(models++)), count)
 const redeploy = (model: Model): Promise<boolean> => deploy(model.session, old, [])

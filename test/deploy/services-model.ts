@@ -5,10 +5,8 @@ import { join } from 'node:path'
 import { deploy, status } from '../../src/deploy/operations.js'
 import { hashOf } from '../../src/deploy/services/sql-password.js'
 import type { Session } from '../../src/deploy/session.js'
-import { folder } from '../cli/kit.js'
-import type { Owner } from '../cli/kit.js'
-import { Model, release } from './model.js'
-import type { ModelHost } from './model.js'
+import { folder, type Owner } from '../cli/kit.js'
+import { Model, release, type ModelHost } from './model.js'
 
 const ownScript = /karst-(tidb|api|prometheus|node-exporter|backup)|with_apt install prometheus/
 const numberOf = ({ address }: ModelHost): string => address.split('.').at(-1)!

@@ -1,8 +1,7 @@
 /** Kills a deployment after each script of TiDB, the monitor and the backup timer, and runs it again. */
 import assert from 'node:assert/strict'
 import t from 'tap'
-import { assertSettled, blank, deployed, redeploy } from './services-model.js'
-import type { ServicesModel } from './services-model.js'
+import { assertSettled, blank, deployed, redeploy, type ServicesModel } from './services-model.js'
 
 t.test(
   'an interruption anywhere loses no password, opens no port early, and leaves no process on old files',

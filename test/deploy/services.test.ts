@@ -16,8 +16,7 @@ import { hostPaths } from '../../src/deploy/layout.js'
 import { listedRoleOf, parseAccessList, withdrawalOf } from '../../src/security/access-list.js'
 import { commonNameOf } from '../../src/transport/tls/credentials.js'
 import { release } from './model.js'
-import { assertSettled, blank, deployed, program, redeploy } from './services-model.js'
-import type { ServicesModel } from './services-model.js'
+import { assertSettled, blank, deployed, program, redeploy, type ServicesModel } from './services-model.js'
 
 t.test('with TLS, each port lists its clients, and a removed host leaves every list', async t => {
   const model = blank(t, true)
@@ -25,10 +24,8 @@ t.test('with TLS, each port lists its clients, and a removed host leaves every l
   await redeploy(model)
   await assertSettled(model)
   const { pem } = model.session.folder.credentials
-  const [removed, file] = [
-    pem('monitor-10.0.0.9'),
-    (at: number, path: string): string => model.host(at).files.get(path)!,
-  ]
+  const removed = pem('monitor-10.0.0.9')
+  const file = (at: number, path: string): string => model.host(at).files.get(path)!
   const names = (): unknown => JSON.parse(/cluster-verify-cn = (.*)/.exec(file(1, '/etc/karst-tidb/tidb.toml'))![1]!)
   const targets = (): string => JSON.stringify(parse(file(3, '/etc/karst-prometheus/prometheus.yml')))
   t.same(names(), [

@@ -49,7 +49,8 @@ const topology = parseTopology(
   't',
   'ssh = { user = "admin", port = 2222, config = "my config" }\n[[host]]\naddress = "db"\nservices = ["pd", "node"]',
 )
-const [host, remote] = [topology.hosts[0]!, openSsh(topology.ssh, root, 60_000)]
+const host = topology.hosts[0]!
+const remote = openSsh(topology.ssh, root, 60_000)
 const text = (path: string): string => readFileSync(join(root, path), 'utf8')
 const cluster = (...args: string[]): ReturnType<typeof karstProcess> =>
   karstProcess(['cluster', ...args], { cwd: root })
@@ -183,7 +184,8 @@ t.test('--cluster supplies what no flag has given', async t => {
     await program.parseAsync(['ctl', 'store', ...args], { from: 'user' })
     return { ...command.opts(), certificate: process.env['KARST_CERT_PATH'] }
   }
-  const [secured, plain] = [join(root, 'karst-cluster'), join(root, 'plain')]
+  const secured = join(root, 'karst-cluster')
+  const plain = join(root, 'plain')
   mkdirSync(plain)
   writeFileSync(join(plain, 'topology.toml'), 'tls = false\n[[host]]\naddress = "fd00::1"\nservices = ["pd", "node"]')
   await t.rejects(optionsOf('--cluster', plain), /has no deployed cluster/)

@@ -25,7 +25,8 @@ const write = (name: string, text: string, mode = 0o600): string => {
   return join(root, name)
 }
 const read = (name: string): string => readFileSync(join(root, name), 'utf8')
-const [key, other] = [write('etc/karst/master.key', `${'1a'.repeat(32)}\n`), write('other.key', `${'2b'.repeat(32)}\n`)]
+const key = write('etc/karst/master.key', `${'1a'.repeat(32)}\n`)
+const other = write('other.key', `${'2b'.repeat(32)}\n`)
 const encrypted = (path: string): Record<string, string> => ({
   'security.encryption.data-encryption-method': 'aes256-ctr',
   'security.encryption.master-key.type': 'file',

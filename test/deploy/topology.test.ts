@@ -5,8 +5,7 @@ import { parse } from 'yaml'
 import { stateFor } from '../../src/deploy/plan-deploy.js'
 import { clientFiles, hostFiles } from '../../src/deploy/render.js'
 import { parseTopology, topologyTemplate } from '../../src/deploy/topology.js'
-import { mustLoadConfig } from '../../src/config/load.js'
-import type { ConfigValues } from '../../src/config/load.js'
+import { mustLoadConfig, type ConfigValues } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
 import { pdSchema } from '../../src/config/pd-schema.js'
 import { readToml } from '../../src/config/toml.js'
@@ -132,7 +131,8 @@ t.test('TiDB and Prometheus get complete folders, with or without TLS', async t 
   for (const tls of [true, false]) {
     const text = `tls = ${tls}\ntidb.hosts = ["10.0.0.21"]\n${host}`
     const files = new Map(clientFiles(parseTopology('t', text), issued, '').map(file => [file.path, file.text]))
-    const [tidb, prometheus] = [files.get('tidb/tidb.toml')!, files.get('prometheus/prometheus.yml')!]
+    const tidb = files.get('tidb/tidb.toml')!
+    const prometheus = files.get('prometheus/prometheus.yml')!
     t.match(tidb, 'path = "db-1:2379"')
     t.match(parse(prometheus), {
       scrape_configs: [3380, 20180].map(port => ({ static_configs: [{ targets: [`db-1:${port}`] }] })),

@@ -20,11 +20,11 @@ import { commonNameOf } from '../../src/transport/tls/credentials.js'
 import { isLong } from '../long.js'
 import { folder } from '../cli/kit.js'
 import { stopAll } from './model-checks.js'
-import { hasAccessList, Model, release } from './model.js'
-import type { ModelHost } from './model.js'
+import { hasAccessList, Model, release, type ModelHost } from './model.js'
 
 const root = folder(t)
-const [old, current] = [release('0.5.0-1'), release('0.8.0-1')]
+const old = release('0.5.0-1')
+const current = release('0.8.0-1')
 let models = 0
 
 const parsed = new Map<string, X509Certificate[]>()
@@ -174,7 +174,8 @@ t.test('each host has its own name, and its removal withdraws it without a resta
   const first = model.certificateOn(4)
   t.equal(commonNameOf(new X509Certificate(first)), instanceOf('10.0.0.4', 'node'))
   await renewCertificates(model.checked, 30)
-  const [second, topology] = [model.certificateOn(4), readFileSync(join(model.path, 'topology.toml'), 'utf8')]
+  const second = model.certificateOn(4)
+  const topology = readFileSync(join(model.path, 'topology.toml'), 'utf8')
   model.removeLast()
   const isRefused = async (one: Cluster): Promise<void> => {
     assert.deepEqual([one.acceptedBy(first), one.acceptedBy(second), one.starts], [0, 0, []])
@@ -314,7 +315,8 @@ t.test('withdraw replaces the certificates of a client or a host', async t => {
 })
 
 t.test('a new CA takes over, whenever the commands are interrupted', async t => {
-  const [app, host] = [fresh.pem('app'), fresh.certificateOn(1)]
+  const app = fresh.pem('app')
+  const host = fresh.certificateOn(1)
   await t.rejects(finishNewCa(fresh.checked, []), /no new CA waits/)
   const trustsBoth = (one: Cluster): void => {
     assert.notEqual(new X509Certificate(one.pem('app')).issuer, new X509Certificate(app).issuer)
@@ -339,7 +341,8 @@ t.test('a new CA takes over, whenever the commands are interrupted', async t => 
 t.test('a lost folder is rebuilt from any one host', async t => {
   for (const start of [fresh, legacy]) {
     const model = start.copy()
-    const [admin, topology] = [model.pem('admin'), readFileSync(join(model.path, 'topology.toml'), 'utf8')]
+    const admin = model.pem('admin')
+    const topology = readFileSync(join(model.path, 'topology.toml'), 'utf8')
     const warnings = await model.recover(4)
     t.match(warnings, start === legacy ? [/derived from their files/] : { length: 0 })
     t.notMatch(warnings.join(), 'lacks or differs')

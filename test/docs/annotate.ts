@@ -1,6 +1,5 @@
 /** Writes a frame as annotated hex: every byte once, in order, with what it means. */
-import { FieldKind } from '../../src/wire/layout.js'
-import type { FieldLayout, Layout } from '../../src/wire/layout.js'
+import { FieldKind, type FieldLayout, type Layout } from '../../src/wire/layout.js'
 import { rpcNameOf } from '../../src/wire/codec.js'
 
 const frameHeaderBytes = 24
@@ -131,7 +130,9 @@ class Annotator {
     this.add(region, 8, `region id ${this.u64(region)}`)
     this.add(region + 8, 8, `conf_ver ${this.u64(region + 8)}`)
     this.add(region + 16, 8, `version ${this.u64(region + 16)}`)
-    const [peers, startBytes, endBytes] = [this.u32(region + 24), this.u32(region + 28), this.u32(region + 32)]
+    const peers = this.u32(region + 24)
+    const startBytes = this.u32(region + 28)
+    const endBytes = this.u32(region + 32)
     this.add(region + 24, 4, `${peers} peers`)
     this.add(region + 28, 4, `start key: ${startBytes} bytes`)
     this.add(region + 32, 4, `end key: ${endBytes} bytes`)

@@ -267,8 +267,12 @@ function readPeer(c: Cursor): Peer {
 }
 
 function readRegion(c: Cursor): Region {
-  const [regionId, confVer, version] = [c.u64(), c.u64(), c.u64()]
-  const [peers, startBytes, endBytes] = [c.u32(), c.u32(), c.u32()]
+  const regionId = c.u64()
+  const confVer = c.u64()
+  const version = c.u64()
+  const peers = c.u32()
+  const startBytes = c.u32()
+  const endBytes = c.u32()
   return {
     regionId,
     confVer,
@@ -308,7 +312,8 @@ export const valuesBlock = (bytes: Uint8Array): (Uint8Array | undefined)[] =>
   })
 export const rowsBlock = (bytes: Uint8Array): { key: Uint8Array; value: Uint8Array }[] =>
   list(bytes, c => {
-    const [keyBytes, valueBytes] = [c.u32(), c.u32()]
+    const keyBytes = c.u32()
+    const valueBytes = c.u32()
     return { key: c.take(keyBytes), value: c.take(valueBytes) }
   })
 export const keysBlock = (keys: readonly Uint8Array[]): Uint8Array =>

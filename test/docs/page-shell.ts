@@ -2,8 +2,7 @@
  * Runs the manual's shell commands as a reader would: block by block in one bash, which goes on after a failed command. A test names a
  * block by its page and heading, so it runs whatever the page says today. Only the example addresses, paths and times are replaced.
  */
-import { spawn } from 'node:child_process'
-import type { ChildProcessWithoutNullStreams } from 'node:child_process'
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,9 +1,7 @@
 /** A WebSocket over a bare TCP socket, as section 2 of docs/reference/wire-protocol.md asks for. */
 import { createHash, randomBytes } from 'node:crypto'
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
-import { body, frame, framesOf, Table } from './page-bytes.js'
-import type { Field } from './page-bytes.js'
+import { connect, type Socket } from 'node:net'
+import { body, frame, framesOf, Table, type Field } from './page-bytes.js'
 
 const waitMsMax = 60_000
 const messageBytesMax = 16_384

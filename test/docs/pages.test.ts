@@ -129,7 +129,8 @@ t.test('the changelog begins with this version, and has the usual headings in th
 })
 
 t.test('the index links to every page of the manual, and ARCHITECTURE.md to every design page', async t => {
-  const [index, architecture] = [read('docs/README.md'), read('ARCHITECTURE.md')]
+  const index = read('docs/README.md')
+  const architecture = read('ARCHITECTURE.md')
   const isListed = (page: string): boolean =>
     dirname(page) === 'docs/design'
       ? architecture.includes(`](${page})`)

@@ -1,12 +1,9 @@
 /** A live cluster meets the client that was written from docs/reference/wire-protocol.md alone. */
 import { connect } from 'node:net'
 import t from 'tap'
-import { startCluster } from '../../src/server/cluster.js'
-import type { Cluster } from '../../src/server/cluster.js'
-import type { Table } from './page-bytes.js'
-import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { useSteadyClock } from '../steady-clock.js'
+import { startCluster, type Cluster } from '../../src/server/cluster.js'
 import {
+  type Table,
   body,
   concat,
   engineKey,
@@ -22,6 +19,8 @@ import {
   valuesBlock,
   wireKey,
 } from './page-bytes.js'
+import { patienceMs, waitFor } from '../../src/verify/waiting.js'
+import { useSteadyClock } from '../steady-clock.js'
 import { contextOf, errorOf, hexOf, key, PageClient, repeated, text } from './page-client.js'
 import { clientHello, helloFrame, PageSocket, within } from './page-socket.js'
 
@@ -202,7 +201,8 @@ t.test('a split: KeyNotInRegion, EpochNotMatch, and PD finds both sides', async 
     regions.map(one => one.regionId).sort(),
   )
   const isKnown = async (): Promise<boolean> => {
-    const [left, right] = [await client.locate(key('a')), await client.locate(key('m'))]
+    const left = await client.locate(key('a'))
+    const right = await client.locate(key('m'))
     return (
       hexOf(right.region.startKey) === hexOf(engineKey(key('m'))) &&
       left.leader !== undefined &&
@@ -210,7 +210,8 @@ t.test('a split: KeyNotInRegion, EpochNotMatch, and PD finds both sides', async 
     )
   }
   await waitFor('PD hears of the split', patienceMs, async () => (await isKnown()) || undefined)
-  const [left, right] = [await client.locate(key('a')), await client.locate(key('z'))]
+  const left = await client.locate(key('a'))
+  const right = await client.locate(key('z'))
   t.equal(hexOf(plainKey(left.region.endKey)), hexOf(key('m')))
   t.not(left.region.regionId, right.region.regionId)
   const outside = errorOf(

@@ -1,8 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { conditionKinds, conditionTable } from '../../src/meta/conditions.js'
-import { problemKinds, problemRowOf } from '../../src/meta/problems.js'
-import type { Impact } from '../../src/meta/problems.js'
+import { problemKinds, problemRowOf, type Impact } from '../../src/meta/problems.js'
 import { markdownTable } from './markdown.js'
 
 const path = new URL('../../../docs/reference/conditions.md', import.meta.url)

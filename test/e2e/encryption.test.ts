@@ -2,8 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { createBackup } from '../../src/backup/create.js'
 import { restoreBackup } from '../../src/backup/restore.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
@@ -21,8 +20,7 @@ import { temporaryFolder } from '../engine/helpers.js'
 import { answersOf, GrpcClient } from '../gateway/grpc-client.js'
 import { isLong } from '../long.js'
 import { filesWith, newKeyFile } from '../security/encryption/kit.js'
-import { readyMsMax, startProcesses, untilWhole } from './kit.js'
-import type { Running } from './kit.js'
+import { readyMsMax, startProcesses, untilWhole, type Running } from './kit.js'
 
 const { path: root, remove } = temporaryFolder()
 t.teardown(remove)

@@ -5,8 +5,7 @@ import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { leaderNode, peersOn, transferTo, waitCaughtUp, waitServing } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
-import { median, pauseLeaderSchedulers, readyMsMax, startProcesses } from './kit.js'
-import type { Running } from './kit.js'
+import { median, pauseLeaderSchedulers, readyMsMax, startProcesses, type Running } from './kit.js'
 
 const runs = 5
 const regions = 100

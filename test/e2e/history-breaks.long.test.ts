@@ -9,8 +9,7 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { waitServing } from '../../src/verify/cluster-access.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { onCluster } from '../backup/kit.js'
-import { folder as temporaryFolder, karst, patientElections } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { folder as temporaryFolder, karst, patientElections, type Run } from '../cli/kit.js'
 import { readyMsMax, startProcesses } from './kit.js'
 
 t.test('a restored copy, a rebuilt PD and replaced stores', async t => {

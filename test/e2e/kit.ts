@@ -4,10 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Connection } from '../../src/client/connect/connection.js'
 import { connectTo, peersOn, waitReplicated, waitServing } from '../../src/verify/cluster-access.js'
-import { isAlive, ProcessCluster } from '../../src/verify/process-cluster.js'
-import type { NodeProcess, ProcessClusterOptions } from '../../src/verify/process-cluster.js'
-import { Survival } from '../../src/verify/survival.js'
-import type { SurvivalClient } from '../../src/verify/survival.js'
+import {
+  isAlive,
+  ProcessCluster,
+  type NodeProcess,
+  type ProcessClusterOptions,
+} from '../../src/verify/process-cluster.js'
+import { Survival, type SurvivalClient } from '../../src/verify/survival.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { patientElections } from '../cli/kit.js'
 import { isLong } from '../long.js'

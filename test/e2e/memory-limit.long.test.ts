@@ -22,7 +22,9 @@ const mib = 1 << 20
 const limitBytes = 640 * mib
 const valueBytes = 64 << 10
 /** Together they write more than the limit. */
-const [transactions, imports, rowsEach] = [6, 4, 1_280]
+const transactions = 6
+const imports = 4
+const rowsEach = 1_280
 const tableRows = 20_000
 const noise = randomBytes(mib + valueBytes)
 
@@ -76,7 +78,8 @@ const importRows = (cluster: ProcessCluster, prefix: string): Promise<void> =>
   })
 
 async function intactRows(rows: AsyncIterable<{ readonly value: Uint8Array }>): Promise<number> {
-  let [row, intact] = [0, 0]
+  let row = 0
+  let intact = 0
   for await (const { value } of rows) if (valueOf(row++).equals(value)) intact++
   return intact
 }

@@ -6,8 +6,7 @@ import type { StoreSummary } from '../../src/supervisor/node-pages.js'
 import { connectTo } from '../../src/verify/cluster-access.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { folder, karstProcess, serve } from '../cli/kit.js'
-import type { Owner, Run, Service } from '../cli/kit.js'
+import { folder, karstProcess, serve, type Owner, type Run, type Service } from '../cli/kit.js'
 import { operationMsMax, readyMsMax } from './kit.js'
 
 export interface RunningNode extends Service {

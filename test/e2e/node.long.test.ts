@@ -9,8 +9,7 @@ import { waitFor } from '../../src/verify/waiting.js'
 import { karst, patientElections } from '../cli/kit.js'
 import { http, roleKeys } from '../security/kit.js'
 import { patientStops, pauseLeaderSchedulers, readyMsMax, startLoad } from './kit.js'
-import { isLive, NodeCluster, untilGone } from './node-kit.js'
-import type { RunningNode } from './node-kit.js'
+import { isLive, NodeCluster, untilGone, type RunningNode } from './node-kit.js'
 
 const anyPort = ['--addr', '127.0.0.1:0']
 const allRegions = ({ pd }: Connection) => pd.scanRegions(new Uint8Array(), new Uint8Array(), 1_000)

@@ -25,7 +25,8 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
     NOTIFY_SOCKET: manager.address,
     WATCHDOG_USEC: '1000000',
   })
-  const [first, second] = [node.stores[0]!, node.stores[1]!]
+  const first = node.stores[0]!
+  const second = node.stores[1]!
   t.same(
     node.stores.map(store => store.dataDir),
     [cluster.path('a/slot-1'), cluster.path('b/slot-2')],
@@ -89,7 +90,8 @@ t.test('a node reports for its stores, restarts one, and takes them along when i
 
 t.test('a node serves without one disk, takes it back, and reloads only on SIGHUP', async t => {
   const cluster = await NodeCluster.start(t, ['--set', 'replication.max-replicas=1'])
-  const [config, logFile] = [cluster.path('node.toml'), cluster.path('node.log')]
+  const config = cluster.path('node.toml')
+  const logFile = cluster.path('node.log')
   const logged = (pattern: RegExp): Promise<true> =>
     waitFor(
       String(pattern),

@@ -2,15 +2,13 @@
  * The procedures of backup and maintenance in docs/operate that need no TiDB, from the pages' own commands, beside transactions, a watch and a
  * continuous backup. recovery-manual.test.ts has the recovery procedures, and `npm run compat -- tidb ticdc` those with TiDB.
  */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bucket, isolateProcess, S3Server } from '../backup/s3-server.js'
 import { PageShell } from '../docs/page-shell.js'
 import { expectEntries, expectRestorable, Ledger } from './ledger.js'
-import { NodeCluster } from './node-kit.js'
-import type { RunningNode } from './node-kit.js'
+import { NodeCluster, type RunningNode } from './node-kit.js'
 
 isolateProcess()
 const s3 = await S3Server.start()

@@ -8,11 +8,9 @@ import { surveyStores } from '../../src/recovery/pd-rebuild.js'
 import { waitReplicated } from '../../src/verify/cluster-access.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { karst, sharedKarst } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { karst, sharedKarst, type Run } from '../cli/kit.js'
 import { EtcdClient } from '../gateway/etcd/etcd-client.js'
-import { readyMsMax, startProcesses, untilWhole } from './kit.js'
-import type { Running } from './kit.js'
+import { readyMsMax, startProcesses, untilWhole, type Running } from './kit.js'
 
 const whole = new Uint8Array(0)
 

@@ -4,16 +4,14 @@
  */
 import { chownSync, cpSync, lstatSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { storedValue } from '../../src/rawkv/codec.js'
 import { connectTo, engineKeyOfText } from '../../src/verify/cluster-access.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { karst, type Run } from '../cli/kit.js'
 import { read } from '../docs/markdown.js'
 import { isLong } from '../long.js'
 import { expectEntries, expectRestorable, Ledger } from './ledger.js'
@@ -114,7 +112,9 @@ t.test("the package's cluster of one PD member and three stores", async t => {
   })
 
   await row(t, cluster, "a store's disk or machine was reverted to a snapshot", async t => {
-    const [data, snapshot, newest] = [cluster.dataDir('store-1'), cluster.dataDir('copy'), cluster.dataDir('newest')]
+    const data = cluster.dataDir('store-1')
+    const snapshot = cluster.dataDir('copy')
+    const newest = cluster.dataDir('newest')
     await cluster.stop('store-1')
     cpSync(data, snapshot, { recursive: true })
     await cluster.start('store-1')
@@ -146,7 +146,8 @@ t.test("the package's cluster of one PD member and three stores", async t => {
   await row(t, cluster, 'all PD data is lost, or is an old copy', async (t, next) => {
     await cluster.lose('pd-1')
     const recover = next().replace('10.0.0.11:20160', cluster.storeAddress('store-1'))
-    const [nameless, config] = [recover.replace('--name pd-1', ''), cluster.path('/etc/karst/pd-1.toml')]
+    const nameless = recover.replace('--name pd-1', '')
+    const config = cluster.path('/etc/karst/pd-1.toml')
     t.match(await cluster.until(nameless), /member +pd-1\n/, "the package's file names the member")
     writeFileSync(config, readFileSync(config, 'utf8').replace(/^name = .*/m, ''))
     t.match(
@@ -241,7 +242,9 @@ t.test('three PD members', async t => {
   })
 
   await row(t, cluster, "a PD member's disk or machine was reverted to a snapshot", async t => {
-    const [data, snapshot, newest] = [cluster.dataDir('pd-3'), cluster.dataDir('copy'), cluster.dataDir('newest')]
+    const data = cluster.dataDir('pd-3')
+    const snapshot = cluster.dataDir('copy')
+    const newest = cluster.dataDir('newest')
     await cluster.stop('pd-3')
     cpSync(data, snapshot, { recursive: true })
     await cluster.start('pd-3')

@@ -1,8 +1,7 @@
 /** Everything is killed at once, with data; how long until it serves? `karst bench` has the figure for 1 GiB. */
 import t from 'tap'
 import { waitServing } from '../../src/verify/cluster-access.js'
-import { cpuMs, readyMsMax, startProcesses } from './kit.js'
-import type { Running } from './kit.js'
+import { cpuMs, readyMsMax, startProcesses, type Running } from './kit.js'
 
 const mebibytes = Number(process.env['KARST_RESTART_MIB'] ?? 120)
 const valueBytes = 1_024

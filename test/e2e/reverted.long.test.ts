@@ -11,7 +11,8 @@ t.test('both refuse the copy, and start it with --accept-data-loss', async t => 
   const { raw } = cluster.connection.client
   const [address, statusAddress] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
   const flags = ['--pd', cluster.pdAddress, '--data-dir', 'data', '--addr', address, '--status-addr', statusAddress]
-  const [data, copy] = [cluster.path('data'), cluster.path('copy')]
+  const data = cluster.path('data')
+  const copy = cluster.path('copy')
   const env = { ...process.env, HOME: cluster.home }
 
   let running = cluster.serve(['store', ...flags])

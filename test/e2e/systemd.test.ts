@@ -1,16 +1,14 @@
 /** Real nodes under a service manager that is a real datagram socket: ready when they serve, silent when they hang, deaf to no signal. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { Connection } from '../../src/client/connect/connection.js'
 import { connectTo, leaderNode, waitCaughtUp } from '../../src/verify/cluster-access.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { sleep, waitFor } from '../../src/verify/waiting.js'
 import { folder, patientElections, serve } from '../cli/kit.js'
 import { buildShim } from '../../bench/harness/fault-io.js'
-import { listenNotify } from '../runtime/notify-socket.js'
-import type { NotifySocket } from '../runtime/notify-socket.js'
+import { listenNotify, type NotifySocket } from '../runtime/notify-socket.js'
 import { operationMsMax, patientStops, readyMsMax, startLoad, startProcesses } from './kit.js'
 import { rounds } from '../long.js'
 
@@ -33,10 +31,8 @@ async function startHost(t: Test, flags: readonly string[] = []): Promise<Host> 
   const shim = buildShim(dir)
   const [pdPort = 0, peerPort = 0] = await freePorts(2)
   const pdAddress = `127.0.0.1:${pdPort}`
-  const [pd, store] = [
-    await listenNotify(t, `@karst-pd-${process.pid}-${pdPort}`),
-    await listenNotify(t, join(dir, 'store.notify')),
-  ]
+  const pd = await listenNotify(t, `@karst-pd-${process.pid}-${pdPort}`)
+  const store = await listenNotify(t, join(dir, 'store.notify'))
   const env = (socket: NotifySocket): NodeJS.ProcessEnv => ({
     ...process.env,
     HOME: dir,

@@ -3,8 +3,7 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { waitServing } from '../../src/verify/cluster-access.js'
 import { waitFor } from '../../src/verify/waiting.js'
-import { karst } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { karst, type Run } from '../cli/kit.js'
 import { readyMsMax, startProcesses } from './kit.js'
 
 t.test('three replicas are equal; after two are lost, the third is recovered with all data', async t => {

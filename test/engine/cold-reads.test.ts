@@ -1,25 +1,24 @@
 // Reads that never wait for a disk, and those that wait elsewhere. One text for both engines where both can say it.
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import type { StorageError } from '../../src/common/errors.js'
 import type { Result } from '../../src/common/result.js'
-import { Cf, wholeValue } from '../../src/engine/api.js'
-import type {
-  Engine,
-  EngineReader,
-  PendingRead,
-  ReadDone,
-  ScanOptions,
-  ScanPage,
-  ValuesPage,
+import {
+  Cf,
+  wholeValue,
+  type Engine,
+  type EngineReader,
+  type PendingRead,
+  type ReadDone,
+  type ScanOptions,
+  type ScanPage,
+  type ValuesPage,
 } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { crashRocks, flushed, key, nextTurn, submitted, temporaryFolder, text, withoutPageCache } from './helpers.js'
 
 const everything: ScanOptions = { cf: Cf.Default, start: emptyBytes, end: emptyBytes, rowsMax: 100, bytesMax: 1 << 20 }

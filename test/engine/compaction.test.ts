@@ -2,16 +2,13 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { composeTs } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineDamage } from '../../src/engine/api.js'
+import { Cf, type EngineDamage } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
@@ -90,7 +87,8 @@ const puts = (...rows: string[]): BatchWriter =>
 
 t.test('the flush before a compaction never persists half of a batch', async t => {
   const { engine } = new Disk(t)
-  const [row, applied] = [key('row'), key('applied')]
+  const row = key('row')
+  const applied = key('applied')
   // So many range tombstones start a flush.
   const tombstones = (batch: BatchWriter): Uint8Array => {
     for (let i = 0; i < 512; i++) batch.deleteRange(Cf.Write, key('t'), key('u'))
@@ -207,7 +205,8 @@ t.test('a few large old versions among many small rows give their space back', a
     const write = newWrite(value === undefined ? WriteType.Delete : WriteType.Put, at(ms), short, unknownChange, 0n)
     batch.put(Cf.Write, versionKey(engineKey, at(ms + 1)), encodeWrite(write))
   }
-  const [first, second] = [new BatchWriter(), new BatchWriter()]
+  const first = new BatchWriter()
+  const second = new BatchWriter()
   for (let row = 0; row < 2_000; row++) commit(first, row, 0, randomBytes(row % 100 === 0 ? 500_000 : 200))
   for (let row = 0; row < 2_000; row += 100) commit(second, row, 10, row % 200 === 0 ? undefined : randomBytes(10))
   await disk.store(first)

@@ -5,8 +5,12 @@ import t from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf, wholeValue } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine, releaseCancelToken, takeCancelToken } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import {
+  openRocksEngine,
+  releaseCancelToken,
+  takeCancelToken,
+  type RocksEngine,
+} from '../../src/engine/rocks-engine.js'
 import { flushed, key, nextTurn, temporaryFolder } from './helpers.js'
 
 const name = (group: string, i: number): Uint8Array => key(`${group}${String(i).padStart(6, '0')}`)

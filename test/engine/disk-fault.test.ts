@@ -89,7 +89,8 @@ void t.test('a failed sync ends the process at once and is never retried', async
 void t.test('data that a failed sync left in the page cache is synced before it is used', async t => {
   for (const nth of isLong ? [4, 6, 9, 12, 33] : [6, 12]) {
     const life = temporaryFolder()
-    const [dir, disk] = [join(life.path, 'log'), join(life.path, 'disk')]
+    const dir = join(life.path, 'log')
+    const disk = join(life.path, 'disk')
     mkdirSync(disk)
     const failed = await run(life.path, { KARST_SHIM_DISK: disk, KARST_SHIM_SYNC_FAIL_NTH: String(nth) }, 2000)
     t.equal(failed.code, exitCode, `sync ${nth}`)

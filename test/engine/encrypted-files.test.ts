@@ -2,17 +2,13 @@
 import { createDecipheriv, randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, readlinkSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { Cf } from '../../src/engine/api.js'
-import type { StagedFile } from '../../src/engine/api.js'
+import { Cf, type StagedFile } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { plaintextKey, unknownKey } from '../../src/engine/key-ring.js'
-import type { KeyRing } from '../../src/engine/key-ring.js'
+import { plaintextKey, unknownKey, type KeyRing } from '../../src/engine/key-ring.js'
 import { addon } from '../../src/engine/native.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { awaited, crashRocks, flushed, ingested, key, temporaryFolder } from './helpers.js'
 import { rewriteAll, testKey, testRing } from './test-keys.js'
 
@@ -74,7 +70,8 @@ await t.test(
     const ivs = new Set<string>()
     for (const name of tablesIn(path)) {
       const bytes = readFileSync(join(path, name))
-      const [secret, iv] = [testKey(bytes.readUInt32LE(8)), bytes.subarray(16, 32)]
+      const secret = testKey(bytes.readUInt32LE(8))
+      const iv = bytes.subarray(16, 32)
       const plain = createDecipheriv(`aes-${8 * secret.length}-ctr`, secret, iv).update(bytes.subarray(headerBytes))
       t.same(
         [bytes.toString('latin1', 0, 8), bytes.includes(value.subarray(0, 16)), plain.includes(value.subarray(0, 16))],

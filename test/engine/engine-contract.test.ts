@@ -2,13 +2,18 @@
 import { randomBytes } from 'node:crypto'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
-import { Cf, cfNames } from '../../src/engine/api.js'
-import type { Engine, EngineReader, ExpiryEstimate, ScanPage } from '../../src/engine/api.js'
+import {
+  Cf,
+  cfNames,
+  type Engine,
+  type EngineReader,
+  type ExpiryEstimate,
+  type ScanPage,
+} from '../../src/engine/api.js'
 import { BatchWriter, putsOf, readBatch } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'

@@ -1,15 +1,19 @@
 // MemEngine is what the simulator believes RocksDB to be. A million seeded operations on both, compared all the way:
 // batches, gets, multi-gets, scans, snapshots, ranges, and what a crash leaves.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { compareBytes, emptyBytes, toHex } from '../../src/common/encoding/bytes.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Engine, EngineReader, EngineSnapshot, ScanOptions, ScanPage } from '../../src/engine/api.js'
+import {
+  Cf,
+  type Engine,
+  type EngineReader,
+  type EngineSnapshot,
+  type ScanOptions,
+  type ScanPage,
+} from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { fixedKnobs } from '../knobs.js'
 import { rounds } from '../long.js'
 import { awaited, crashRocks, flushed, ingest, sealed, submitted, temporaryFolder } from './helpers.js'
@@ -94,13 +98,15 @@ class Pair {
     const cf = families[random.below(4)]!
     for (let i = 0; i < 10; i++) {
       const key = randomKey(random)
-      const [left, right] = [rocks.get(cf, key), memory.get(cf, key)]
+      const left = rocks.get(cf, key)
+      const right = memory.get(cf, key)
       if (!same(left, right)) return `get ${cf} ${toHex(key)}: ${hex(left)} against ${hex(right)}`
       const hot = rocks.tryGet(cf, key)
       if (hot !== 'cold' && !same(hot, right)) return `tryGet ${cf} ${toHex(key)}: ${hex(hot)} against ${hex(right)}`
     }
     const keys = Array.from({ length: random.below(40) }, () => randomKey(random))
-    const [lefts, rights] = [rocks.multiGet(cf, keys, 1e9).values, memory.multiGet(cf, keys, 1e9).values]
+    const lefts = rocks.multiGet(cf, keys, 1e9).values
+    const rights = memory.multiGet(cf, keys, 1e9).values
     const wrong = keys.findIndex((_, i) => !same(lefts[i], rights[i]))
     if (wrong >= 0) return `multiGet ${cf} ${toHex(keys[wrong]!)}`
     const hot = rocks.tryMultiGet(cf, PackedKeys.of(keys), 1e9)
@@ -150,7 +156,8 @@ const same = (left: Uint8Array | undefined, right: Uint8Array | undefined): bool
   left === undefined || right === undefined ? left === right : compareBytes(left, right) === 0
 
 function differs(rocks: EngineReader, memory: EngineReader, options: ScanOptions): string | undefined {
-  const [left, right] = [rocks.scan(options), memory.scan(options)]
+  const left = rocks.scan(options)
+  const right = memory.scan(options)
   const equal =
     left.more === right.more &&
     left.rows.length === right.rows.length &&
@@ -189,7 +196,8 @@ async function run(t: Test, seed: number): Promise<number> {
       for (const [rocks, memory] of pair.snapshots) report(step, differsAnywhere(rocks, memory))
       report(step, differsAnywhere(pair.rocks, pair.memory))
       const key = randomKey(random)
-      const [left, right] = [persisted(pair.rocks, key), persisted(pair.memory, key)]
+      const left = persisted(pair.rocks, key)
+      const right = persisted(pair.memory, key)
       if (left !== right) report(step, `persisted ${toHex(key)}: ${left} against ${right}`)
     }
     if (random.below(150) === 0) {
@@ -219,7 +227,8 @@ const denseKey = (number: number): Uint8Array =>
 /** Deletes a stretch of keys, one by one or as a range, or puts a few. */
 function denseBatch(random: Rng): Uint8Array {
   const batch = new BatchWriter()
-  const [pick, from] = [random.below(40), random.below(denseKeys)]
+  const pick = random.below(40)
+  const from = random.below(denseKeys)
   const to = Math.min(denseKeys, from + 1 + random.below(400))
   if (pick === 0) batch.deleteRange(Cf.Default, denseKey(from), denseKey(to))
   else if (pick < 14) for (let at = from; at < to; at++) batch.del(Cf.Default, denseKey(at))

@@ -4,8 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { flushed, key, submitted, text } from './helpers.js'
 
 const [path, control] = process.argv.slice(2) as [string, string]

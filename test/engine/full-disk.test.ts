@@ -2,8 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { temporaryFolder } from './helpers.js'
 import { buildShim } from '../../bench/harness/fault-io.js'
 

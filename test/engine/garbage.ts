@@ -1,6 +1,5 @@
 import type { Ts } from '../../src/common/ids.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Engine } from '../../src/engine/api.js'
+import { Cf, type Engine } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { garbageOf, versionsAt } from '../../src/mvcc/gc.js'
 

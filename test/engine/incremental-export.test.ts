@@ -25,10 +25,8 @@ for (const isNative of [false, true]) {
       [40n, WriteType.Lock],
       [50n, WriteType.Lock],
     ] as const) {
-      const [value, pointer] = [
-        type === WriteType.Put ? utf8('v') : undefined,
-        type === WriteType.Lock ? noChange : unknownChange,
-      ]
+      const value = type === WriteType.Put ? utf8('v') : undefined
+      const pointer = type === WriteType.Lock ? noChange : unknownChange
       writer.put(Cf.Write, versionKey(key, ts(at)), encodeWrite(newWrite(type, ts(at - 1n), value, pointer, 0n)))
     }
     engine.write(writer.finish())

@@ -16,12 +16,10 @@ export interface Key {
 
 /** SipHash-2-4. */
 export function sipHash({ low, high }: Key, data: Uint8Array): bigint {
-  let [v0, v1, v2, v3] = [
-    low ^ 0x736f6d6570736575n,
-    high ^ 0x646f72616e646f6dn,
-    low ^ 0x6c7967656e657261n,
-    high ^ 0x7465646279746573n,
-  ]
+  let v0 = low ^ 0x736f6d6570736575n
+  let v1 = high ^ 0x646f72616e646f6dn
+  let v2 = low ^ 0x6c7967656e657261n
+  let v3 = high ^ 0x7465646279746573n
   const turn = (value: bigint, by: bigint): bigint => ((value << by) | (value >> (64n - by))) & u64
   const rounds = (count: number): void => {
     for (let i = 0; i < count; i++) {

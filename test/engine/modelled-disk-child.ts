@@ -1,16 +1,19 @@
 /** Runs the scenarios of modelled-disk.test.ts that its arguments name, and prints what they observe as JSON. */
 import { randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { batchReads, onThread, secondKeyspaceRow, shortReads } from '../../bench/cold-reads/cold-engine.js'
-import type { Read } from '../../bench/cold-reads/cold-engine.js'
+import { batchReads, onThread, secondKeyspaceRow, shortReads, type Read } from '../../bench/cold-reads/cold-engine.js'
 import { ModelledDisk } from '../../bench/harness/modelled-disk.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { KeyRange } from '../../src/common/keys/key-range.js'
 import { fieldType, MysqlType } from '../../src/coprocessor/types/field-type.js'
 import { Cf } from '../../src/engine/api.js'
-import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine, RocksEngineOptions } from '../../src/engine/rocks-engine.js'
+import {
+  openRocksEngine,
+  tableReads,
+  type RocksEngine,
+  type RocksEngineOptions,
+} from '../../src/engine/rocks-engine.js'
 import { fixedKnobs } from '../../src/sim/drawn-knobs.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { ScanBed } from '../coprocessor/scan/kit.js'
@@ -126,7 +129,8 @@ const scenarios: Record<string, () => Promise<unknown>> = {
       // The slice may be finished already.
       const id = engine.stats().oldestRead! % 2 ** 31
       await reached(() => disk.get('reads'), 32)
-      const [afterSlice, whileHeld] = [engine.stats().oldestRead, engine.stats().oldestRead]
+      const afterSlice = engine.stats().oldestRead
+      const whileHeld = engine.stats().oldestRead
       disk.set('isHeld', 0)
       await result
       return { changesWithSlice: afterSlice !== id, staysWhileHeld: whileHeld === afterSlice }

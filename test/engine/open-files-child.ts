@@ -16,7 +16,8 @@ const keys = Array.from({ length: count }, (_, at) => key(`row ${String(at).padS
 const value = new Uint8Array(130 << 10)
 const logOptions = { dir, segmentBytes: 4_096, cacheBytesMax: 0 }
 
-let [engine, log] = [openRocksEngine({ path }), openNativeRaftLog(logOptions)]
+let engine = openRocksEngine({ path })
+let log = openNativeRaftLog(logOptions)
 for (const one of keys) await ingested(engine, [new BatchWriter().put(Cf.Default, one, value).finish()])
 for (let at = 1; at <= count; at++)
   await durable(log, batch => {

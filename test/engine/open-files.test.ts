@@ -32,7 +32,8 @@ t.test('150 table files and 150 log segments are written, reopened and read with
 
 t.test('incoming connections of both protocols leave the table files their quarter of the limit', t => {
   for (const limit of [200, 256, 1_024, 4_096, 20_000]) {
-    const [native, grpc] = [connectionLimits(defaultListenerLimits, limit).connectionsMax, grpcConnectionsMax(limit)]
+    const native = connectionLimits(defaultListenerLimits, limit).connectionsMax
+    const grpc = grpcConnectionsMax(limit)
     t.ok(grpc >= 8 && native >= 32 && native + grpc + limit / 4 + 96 <= limit, `${limit}: ${native} and ${grpc}`)
   }
   for (const limit of [65_536, Infinity, undefined]) {

@@ -1,6 +1,5 @@
 /** The engine's background work follows the size of a change, not that of the store. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
@@ -151,7 +150,8 @@ t.test('a range compaction', async t => {
     await ingested(shaped.engine, [rawPuts(rowsIn(1_001, 19_000)).finish()])
     // RocksDB 9 merges these files into the last level by itself, which is the cost of the ingest.
     await shaped.idle()
-    const [before, written] = [shaped.diskBytes, shaped.bytes.compactionWritten]
+    const before = shaped.diskBytes
+    const written = shaped.bytes.compactionWritten
     await shaped.compact(Cf.Default, rawKey(19_000), rawKey(19_500))
     t.equal(shaped.count(Cf.Default), rowCount - 1_001)
     t.equal(shaped.engine.stats().rangeCompactions!.failed, 0)

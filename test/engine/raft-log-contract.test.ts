@@ -1,16 +1,14 @@
 // What every RaftLog promises. One text, run on both.
 import { randomBytes } from 'node:crypto'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { logIndex, regionId, term } from '../../src/common/ids.js'
-import { LogStateKind } from '../../src/engine/api.js'
-import type { LogBatch, RaftLog } from '../../src/engine/api.js'
+import { LogStateKind, type LogBatch, type RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { describeLog, durable, entries, entry, hard, key, region, show, temporaryFolder, text } from './helpers.js'
-import type { Test } from 'tap'
 import { testRing } from './test-keys.js'
 import { seededRandom } from '../raft/random.js'
 
@@ -475,7 +473,8 @@ for (const [name, make] of subjects) {
         else log.append(batch, random.below(2) === 0, () => {})
         if (random.below(300) === 0) log = await subject.reopen()
         if (step % 50 !== 0) continue
-        const [found, wanted] = [describeLog(log), describeLog(model)]
+        const found = describeLog(log)
+        const wanted = describeLog(model)
         if (found !== wanted) t.equal(found, wanted, `seed ${seed} step ${step}`)
         if (log.space.liveBytes !== model.space.liveBytes)
           t.equal(log.space.liveBytes, model.space.liveBytes, `seed ${seed} step ${step}`)
@@ -523,7 +522,8 @@ void t.test(
   async t => {
     const subject = native(1 << 20, 25_000)
     const log = subject.log()
-    const [one, other] = [region(1), region(2)]
+    const one = region(1)
+    const other = region(2)
     await durable(log, batch => batch.entries(one, entries(1, 10, 1, 1_000)))
     await durable(log, batch => batch.entries(one, entries(11, 12, 1, 1_000)))
     await durable(log, batch => batch.entries(other, entries(1, 20, 1, 1_000)))

@@ -1,18 +1,23 @@
 // What recovery makes of broken files. A tail that nobody was promised is cut; damage before the durable end is told.
 import { copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
-import { LogStateKind } from '../../src/engine/api.js'
-import type { RaftLog } from '../../src/engine/api.js'
+import { LogStateKind, type RaftLog } from '../../src/engine/api.js'
 import type { KeyRing } from '../../src/engine/key-ring.js'
-import { LogCorruptionError, openNativeRaftLog } from '../../src/engine/native-raft-log.js'
-import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { LogCorruptionError, openNativeRaftLog, type NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { rounds } from '../long.js'
-import { copyLog, groupHeaderBytes, groupsOf, readFields, sealOf, segmentFiles, writeHeader } from './log-files.js'
-import type { Group } from './log-files.js'
+import {
+  copyLog,
+  groupHeaderBytes,
+  groupsOf,
+  readFields,
+  sealOf,
+  segmentFiles,
+  writeHeader,
+  type Group,
+} from './log-files.js'
 import { describeLog, durable, entries, hard, key, region, temporaryFolder } from './helpers.js'
 import { testRing } from './test-keys.js'
 

@@ -5,10 +5,8 @@ import { join } from 'node:path'
 import t from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
 import { LogStateKind } from '../../src/engine/api.js'
-import { plaintextKey } from '../../src/engine/key-ring.js'
-import type { KeyRing } from '../../src/engine/key-ring.js'
-import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
-import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { plaintextKey, type KeyRing } from '../../src/engine/key-ring.js'
+import { openNativeRaftLog, type NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { rounds } from '../long.js'
 import { seed } from '../seed.js'
@@ -17,11 +15,14 @@ import { copyLog, groupHeaderBytes, groupsOf, segmentFiles } from './log-files.j
 import { testKey, testRing } from './test-keys.js'
 import { seededRandom } from '../raft/random.js'
 
-const [openMark, cipherMark, recordHeaderBytes] = [1, 16, 40]
+const openMark = 1
+const cipherMark = 16
+const recordHeaderBytes = 40
 const marker = 'a value of a client'
 const folder = temporaryFolder()
 t.teardown(folder.remove)
-const [segmentBytes, tornBytes] = [8 << 10, 104]
+const segmentBytes = 8 << 10
+const tornBytes = 104
 const open = (dir: string, keys?: KeyRing): NativeRaftLog =>
   openNativeRaftLog({ dir, keys, segmentBytes, idleMarkMs: 0, cacheBytesMax: 0 })
 
@@ -64,7 +65,8 @@ function* payloadsOf(
     const { keyId, iv } = run!
     const plain = createDecipheriv(`aes-${8 * testKey(keyId).length}-ctr`, testKey(keyId), iv).update(segment)
     for (let at = body; at < offset + bytes;) {
-      const [from, size] = [at + recordHeaderBytes, segment.readUInt32LE(at + 4)]
+      const from = at + recordHeaderBytes
+      const size = segment.readUInt32LE(at + 4)
       if (size > 0)
         yield {
           keyId,
@@ -82,10 +84,13 @@ await t.test(
     const random = seededRandom(seed)
     const covered = new Map<string, { readonly keyId: number; readonly position: bigint; readonly plain: Buffer }>()
     const offsets = new Map<string, Set<string>>()
-    let [dir, zeroBytes, newestSegment] = [join(folder.path, 'life-0'), 0, 0]
+    let dir = join(folder.path, 'life-0')
+    let zeroBytes = 0
+    let newestSegment = 0
     for (let life = 1; life <= rounds(30, 300); life++) {
       // Every third life runs twice from the same files, as a copied folder does.
-      const [twin, next] = [`${dir}-twin`, join(folder.path, `life-${life}`)]
+      const twin = `${dir}-twin`
+      const next = join(folder.path, `life-${life}`)
       const hasTwin = life % 3 === 0
       if (hasTwin) cpSync(dir, twin, { recursive: true })
       for (const one of hasTwin ? [twin, dir] : [dir]) {
@@ -207,7 +212,8 @@ await t.test('a recycled file that a crash left as the next segment loses its pl
 })
 
 await t.test('a torn first page of the first encrypted segment is no damage', async t => {
-  const [dir, copy] = [join(folder.path, 'first'), join(folder.path, 'first-copy')]
+  const dir = join(folder.path, 'first')
+  const copy = join(folder.path, 'first-copy')
   let log = open(dir)
   await append(log, 1)
   const contents = describeLog(log)

@@ -1,13 +1,19 @@
 // Hostile tails: behind the durable end of a log lie bytes of a client that knows everything but the log's secret.
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { existsSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync, existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
-import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { openNativeRaftLog, type NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { addon } from '../../src/engine/native.js'
-import { groupHeaderBytes, groupsOf, keyedSeal, plainSeal, segmentFiles, writeHeader } from './log-files.js'
-import type { GroupFields, Seal } from './log-files.js'
+import {
+  groupHeaderBytes,
+  groupsOf,
+  keyedSeal,
+  plainSeal,
+  segmentFiles,
+  writeHeader,
+  type GroupFields,
+  type Seal,
+} from './log-files.js'
 import { describeLog, durable, entries, hard, key, region } from './helpers.js'
 import { seededRandom } from '../raft/random.js'
 

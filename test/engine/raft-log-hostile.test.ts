@@ -12,8 +12,7 @@ import {
 import { join } from 'node:path'
 import t from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
-import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
-import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { openNativeRaftLog, type NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { addon } from '../../src/engine/native.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import {
@@ -28,9 +27,9 @@ import {
   segmentFiles,
   sipHash,
   writeHeader,
+  type Seal,
 } from './log-files.js'
 import { rounds } from '../long.js'
-import type { Seal } from './log-files.js'
 import { describeLog, durable, entries, entry, region, temporaryFolder } from './helpers.js'
 import { fuzzLog } from './raft-log-fuzz.js'
 
@@ -133,7 +132,8 @@ void t.test('the tag is SipHash-2-4, and the documentation describes how files a
 
 void t.test('no two logs have one secret; without its secret a log is refused', async t => {
   const folder = temporaryFolder()
-  const [one, two] = [join(folder.path, 'one'), join(folder.path, 'two')]
+  const one = join(folder.path, 'one')
+  const two = join(folder.path, 'two')
   for (const dir of [one, two]) {
     const log = open(dir)
     await durable(log, batch => batch.entries(region(1), entries(1, 3, 1)))

@@ -1,12 +1,10 @@
 // The disk space that a log takes beyond its live records.
 import { readdirSync } from 'node:fs'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { logIndex, term } from '../../src/common/ids.js'
 import type { LogBatch, RaftLog } from '../../src/engine/api.js'
 import { MemRaftLog } from '../../src/engine/mem-raft-log.js'
-import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
-import type { NativeRaftLogOptions } from '../../src/engine/native-raft-log.js'
+import { openNativeRaftLog, type NativeRaftLogOptions } from '../../src/engine/native-raft-log.js'
 import { entries, region, temporaryFolder } from './helpers.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 

@@ -4,11 +4,9 @@ import { copyFileSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSy
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { LogStateKind } from '../../src/engine/api.js'
-import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
-import type { NativeRaftLog } from '../../src/engine/native-raft-log.js'
+import { openNativeRaftLog, type NativeRaftLog } from '../../src/engine/native-raft-log.js'
 import {
   copyLog,
   groupHeaderBytes,

@@ -1,11 +1,8 @@
 // Raw empty ranges against chains of versions, writes in flight and blocks that are in no cache.
-import t from 'tap'
-import type { Test } from 'tap'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader, EngineSnapshot, ScanOptions, ScanPage } from '../../src/engine/api.js'
+import t, { type Test } from 'tap'
+import { Cf, type EngineReader, type EngineSnapshot, type ScanOptions, type ScanPage } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
 import { awaited, flushed, key, submitted, temporaryFolder, text, withoutPageCache } from './helpers.js'
@@ -56,9 +53,11 @@ void t.test('scans progress through long chains of versions, and lose no row', a
       if (random.below(3) === 0) await flushed(engine)
       for (let scan = 0; scan < 40; scan++) {
         const reader = snapshots[random.below(snapshots.length)]!
-        const [start, end] = [keyOf(random.below(40)), keyOf(40 + random.below(41))]
+        const start = keyOf(random.below(40))
+        const end = keyOf(40 + random.below(41))
         const options = { ...queue, start, end, reverse: random.below(2) === 0 }
-        const [hot, expected] = [reader.tryScan(options), keysOf(reader.scan(options))]
+        const hot = reader.tryScan(options)
+        const expected = keysOf(reader.scan(options))
         const cold = await later(reader, options)
         if (cold.more || keysOf(cold) !== expected || (hot !== 'cold' && keysOf(hot) !== expected))
           throw new Error(`the rows differ: seed ${seed}, round ${round}, scan ${scan}`)

@@ -1,12 +1,9 @@
 // What raw scans cost behind deleted keys, in steps of the engine. engine-differential.test.ts checks their results at random.
-import t from 'tap'
-import type { Test } from 'tap'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader, ScanOptions, ScanPage } from '../../src/engine/api.js'
+import t, { type Test } from 'tap'
+import { Cf, type EngineReader, type ScanOptions, type ScanPage } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { allCaches } from '../../src/engine/engine-knobs.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { seededRandom } from '../raft/random.js'
 import { awaited, flushed, ingest, key, sealed, temporaryFolder, text } from './helpers.js'
 

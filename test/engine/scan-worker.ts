@@ -21,7 +21,8 @@ if (parentPort !== null) {
     await engine.close()
     parentPort.postMessage(rows)
   } else if (job.kind === 'watch') {
-    let [rows, mistakes] = [0, 0]
+    let rows = 0
+    let mistakes = 0
     for (let isLast = false; !isLast;) {
       isLast = engine.get(Cf.Lock, Buffer.from('end')) !== undefined
       const page = engine.scan(options).rows

@@ -3,26 +3,29 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
-import { Cf } from '../../src/engine/api.js'
-import type { ScanOptions } from '../../src/engine/api.js'
+import { Cf, type ScanOptions } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine, RocksEngineOptions } from '../../src/engine/rocks-engine.js'
+import {
+  openRocksEngine,
+  tableReads,
+  type RocksEngine,
+  type RocksEngineOptions,
+} from '../../src/engine/rocks-engine.js'
 import { baseLevelBytesFor, nextBaseLevelBytes } from '../../src/engine/table-layout.js'
 import { versionKey } from '../../src/mvcc/keys.js'
-import { estimateSize } from '../../src/store/context/region-size.js'
-import type { RegionSize } from '../../src/store/context/region-size.js'
+import { estimateSize, type RegionSize } from '../../src/store/context/region-size.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
 import { flushed, ingested, key, submitted, temporaryFolder, withoutPageCache } from './helpers.js'
 import { at, rawKey, rawPuts, rowKey, rowsIn, ShapedEngine } from './shaped-engine.js'
 
-const [kib, mib, gib] = [2 ** 10, 2 ** 20, 2 ** 30]
+const kib = 2 ** 10
+const mib = 2 ** 20
+const gib = 2 ** 30
 
 /** @returns a function that closes the folder's engine, if it is open, and opens it with these options */
 function reopener(t: Test): (options?: Omit<RocksEngineOptions, 'path'>) => Promise<RocksEngine> {

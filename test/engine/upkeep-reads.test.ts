@@ -1,15 +1,20 @@
 /** The reads of a store's upkeep: estimates, split keys and flushed values. */
 import { randomBytes } from 'node:crypto'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { afterKey } from '../../src/common/keys/key-range.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Engine, FamilyRange, HiddenSize, RangeSize, ScanOptions, ScanPage } from '../../src/engine/api.js'
+import {
+  Cf,
+  type Engine,
+  type FamilyRange,
+  type HiddenSize,
+  type RangeSize,
+  type ScanOptions,
+  type ScanPage,
+} from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { openRocksEngine, tableReads } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, tableReads, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { waitFor } from '../../src/verify/waiting.js'
 import { awaited, flushed, key, submitted, temporaryFolder, text } from './helpers.js'
 
@@ -132,7 +137,8 @@ await t.test('keys that no file lists get lookups while the allowance lasts, or 
   const putsOf = (keys: readonly Uint8Array[], value: Uint8Array = emptyBytes): BatchWriter =>
     keys.reduce((batch, one) => batch.put(Cf.Default, one, value), new BatchWriter())
   const keys = Array.from({ length: 600 }, (_, row) => keyOf(row))
-  const [unlisted, small] = [keys.filter((_, row) => row % 2 === 0), keys.filter((_, row) => row % 2 === 1)]
+  const unlisted = keys.filter((_, row) => row % 2 === 0)
+  const small = keys.filter((_, row) => row % 2 === 1)
   const listed = keyOf(101)
   for (const large of [unlisted, [listed]]) {
     await submitted(engine, putsOf(large, noise.subarray(0, 80 << 10)).finish())

@@ -1,12 +1,10 @@
 // Compactions of both engines leave out what the reference (mvcc/gc.ts) lets go, and nothing else.
 import t from 'tap'
 import { toHex } from '../../src/common/encoding/bytes.js'
-import { composeTs, ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, ts, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { readTs, tsBytes } from '../../src/common/keys/ts-codec.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Engine, Row } from '../../src/engine/api.js'
+import { Cf, type Engine, type Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
@@ -15,8 +13,7 @@ import { engineKeyOfVersion, versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { decodeWrite, encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { rounds } from '../long.js'
-import { randomHistories, recordsOf, tsEnd } from '../mvcc/random-mvcc.js'
-import type { KeyHistory } from '../mvcc/random-mvcc.js'
+import { randomHistories, recordsOf, tsEnd, type KeyHistory } from '../mvcc/random-mvcc.js'
 import { seededRandom } from '../raft/random.js'
 import { garbageDeletes } from './garbage.js'
 import { crashRocks, flushed, nextTurn, submitted, temporaryFolder } from './helpers.js'
@@ -155,7 +152,8 @@ for (const kind of kinds) {
       'rollback in a Delete': { ...commit(WriteType.Delete), hasOverlappedRollback: true },
       Delete: commit(WriteType.Delete),
     })
-    const [batch, names] = [new BatchWriter(), new Map<string, string>()]
+    const batch = new BatchWriter()
+    const names = new Map<string, string>()
     for (const at of [ts(49n), ts(50n)])
       for (const [name, record] of Object.entries(recordsAt(at))) {
         const key = versionKey(encodeBytes(Buffer.from(`${name} at ${at}`)), at)

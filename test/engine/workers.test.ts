@@ -10,8 +10,13 @@ import t from 'tap'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { addon } from '../../src/engine/native.js'
-import { cancelScans, openRocksEngine, releaseCancelToken, takeCancelToken } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import {
+  cancelScans,
+  openRocksEngine,
+  releaseCancelToken,
+  takeCancelToken,
+  type RocksEngine,
+} from '../../src/engine/rocks-engine.js'
 import { rounds } from '../long.js'
 import { flushed, temporaryFolder } from './helpers.js'
 import type { Job } from './scan-worker.js'

@@ -6,11 +6,9 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { KarstClient } from '../../src/index.js'
 import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { rows, scalar } from '../compat/tidb/kit.js'
-import type { Row } from '../compat/tidb/kit.js'
+import { rows, scalar, type Row } from '../compat/tidb/kit.js'
 import { TicdcServer } from '../compat/tidb/ticdc/server.js'
-import { assertSameRows, md5 } from './ledger.js'
-import type { Ledger } from './ledger.js'
+import { assertSameRows, md5, type Ledger } from './ledger.js'
 import { Copy, hexOf } from './oracles.js'
 import type { Site } from './site.js'
 import { readTables, tableNames, withSql } from './sql-bank.js'
@@ -43,7 +41,8 @@ export async function watchFeed(
     waitFor(`the feed of ${name} reaches ${ts}`, patienceMs, () => watch.resolvedTs >= ts || undefined, 100)
   const compare = async (ts: bigint): Promise<void> => {
     await until(ts)
-    const [at, copied] = [watch.resolvedTs > copy.commitTs ? watch.resolvedTs : copy.commitTs, [...copy.rows]]
+    const at = watch.resolvedTs > copy.commitTs ? watch.resolvedTs : copy.commitTs
+    const copied = [...copy.rows]
     const source = await client.snapshot(at).scan(range, { timeoutMs: patienceMs }).toArray()
     assertSameRows(`the copy of ${name} at ${at}`, copied, new Map(source.map(row => [hexOf(row.key), md5(row.value)])))
   }

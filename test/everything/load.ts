@@ -3,17 +3,14 @@ import { join } from 'node:path'
 import { ts as toTs } from '../../src/common/ids.js'
 import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { scalar } from '../compat/tidb/kit.js'
-import type { Sql } from '../compat/tidb/kit.js'
-import { ticdcFeed, watchFeed, watchTables } from './feeds.js'
-import type { Feed } from './feeds.js'
+import { scalar, type Sql } from '../compat/tidb/kit.js'
+import { ticdcFeed, watchFeed, watchTables, type Feed } from './feeds.js'
 import { Ledger } from './ledger.js'
 import { Registers } from './oracles.js'
 import type { Options } from './plan.js'
 import { RestoredTenant } from './restored-tenant.js'
 import { Rota } from './rota.js'
-import { writeKey } from './site.js'
-import type { Site } from './site.js'
+import { writeKey, type Site } from './site.js'
 import type { Spread } from './spread.js'
 import { createTables, readTables, rebuildIndex, sessionOf, transferInSql, withSql } from './sql-bank.js'
 import { bankRange, readBank, secretText, Tenant } from './tenant.js'
@@ -88,11 +85,13 @@ export class Load {
     if (options.cdc === undefined)
       this.feeds.push(...(await watchTables(site, tidb, error => workers.onFailure('feed', error))))
     for (const teller of ledger.possible.keys()) {
-      const [session, pauseMs] = [sessionOf(tidb), teller === ledger.shape.editor ? 3_000 : this.#pauseMs]
+      const session = sessionOf(tidb)
+      const pauseMs = teller === ledger.shape.editor ? 3_000 : this.#pauseMs
       workers.repeat(`TiDB's teller ${teller}`, pauseMs, () => session(sql => transferInSql(sql, ledger, teller)))
     }
     await site.karst(['backup', 'create', ...this.location, '--continuous', ...site.pdFlags], root)
-    const [auditor, builder] = [sessionOf(tidb), sessionOf(tidb)]
+    const auditor = sessionOf(tidb)
+    const builder = sessionOf(tidb)
     workers.repeat('audit', 5_000, () => auditor(sql => this.audit(sql)))
     const build = (): Promise<unknown> => this.alone(() => builder(rebuildIndex)).then(() => this.indexBuilds++)
     workers.repeat('index build', options.minutes === undefined ? 25_000 : 45_000, build, false)

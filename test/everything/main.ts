@@ -4,8 +4,7 @@ import { accessSync, constants, mkdtempSync, realpathSync, rmSync } from 'node:f
 import { constants as os, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { tidbProgram } from '../../src/supervisor/tidb-process.js'
-import { optionsOf, partNames, usage } from './plan.js'
-import type { Options } from './plan.js'
+import { optionsOf, partNames, usage, type Options } from './plan.js'
 import { Run } from './run.js'
 
 function readOptions(args: readonly string[]): Options {

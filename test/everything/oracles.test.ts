@@ -7,8 +7,7 @@ import { folder } from '../../bench/harness/cli-service.js'
 import { ClosedError, InvalidArgumentError } from '../../src/client/errors.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
-import { documentOf, Ledger, md5, openingBalance, receiptsKept } from './ledger.js'
-import type { Rows } from './ledger.js'
+import { documentOf, Ledger, md5, openingBalance, receiptsKept, type Rows } from './ledger.js'
 import {
   assertCleanLog,
   assertNoPlaintext,

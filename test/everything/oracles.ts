@@ -54,7 +54,8 @@ export class Registers {
 
   check(stored: ReadonlyMap<string, string>): void {
     for (const key of new Set([...stored.keys(), ...this.#acknowledged.keys()])) {
-      const [value, last] = [stored.get(key), this.#acknowledged.get(key)]
+      const value = stored.get(key)
+      const last = this.#acknowledged.get(key)
       const isAllowed = value === last || (value !== undefined && this.#unknown.get(key)?.includes(value) === true)
       assert.ok(isAllowed, `${key} is ${value ?? 'absent'}, but its last acknowledged write was ${last ?? 'none'}`)
     }

@@ -134,7 +134,8 @@ export function roundsOf({ minutes, seed, parts }: Options): Round[] {
 
 /** One point from each half of the run. */
 export function twoPointsOf<Point>(points: readonly Point[], seed: number): Point[] {
-  const [random, half] = [seededRandom(seed), Math.floor(points.length / 2)]
+  const random = seededRandom(seed)
+  const half = Math.floor(points.length / 2)
   if (half === 0) throw new Error(`only ${points.length} audits have succeeded, and two points are needed`)
   return [points.slice(0, half), points.slice(half)].map(part => part[Math.floor(random() * part.length)]!)
 }

@@ -11,8 +11,7 @@ import { compareReplicas } from './checks.js'
 import type { Load } from './load.js'
 import { keptEntriesText, missedWrites } from './oracles.js'
 import type { Step } from './plan.js'
-import { nameOf } from './site.js'
-import type { Site } from './site.js'
+import { nameOf, type Site } from './site.js'
 
 const keptMetric = 'karst_raft_log_kept_bytes'
 
@@ -79,7 +78,8 @@ async function untilNothingKept(site: Site): Promise<void> {
 
 /** Run it without an index build. A replica that misses an ingest may need a snapshot, because the staged file expires. */
 export async function reboot({ site, workers, spread }: Load, { host, forMs }: Step): Promise<string> {
-  const [node, member] = [site.nodes[host]!, site.processes.members[host]!]
+  const node = site.nodes[host]!
+  const member = site.processes.members[host]!
   const before = await replicasOn(site, node)
   let goal: PeerInfo[]
   let offset: number

@@ -7,17 +7,14 @@ import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sleep } from '../../src/verify/waiting.js'
 import { buildForUpgrade, currentRoot, floorCommit, manifestOf } from '../releases/releases.js'
-import { checks } from './checks.js'
-import type { Own } from './checks.js'
+import { checks, type Own } from './checks.js'
 import { Load } from './load.js'
-import { checkNames, roundsOf } from './plan.js'
-import type { Options } from './plan.js'
+import { checkNames, roundsOf, type Options } from './plan.js'
 import { Site } from './site.js'
 import { Spread } from './spread.js'
 import { withSql } from './sql-bank.js'
 import { steps, upgrade } from './steps.js'
-import { diskMib, growthMax, memoryMib, openFiles, trendsOf } from './usage.js'
-import type { Sample } from './usage.js'
+import { diskMib, growthMax, memoryMib, openFiles, trendsOf, type Sample } from './usage.js'
 
 const sampleMs = 2_000
 const partMinutesMax = 20
@@ -184,7 +181,8 @@ export class Run {
 
   /** Restarts free what has leaked, so the host that has none is also measured alone. */
   #figuresOf(site: Site): Sample['figures'] {
-    const [all, spared] = [site.nodes.flatMap(({ index }) => site.pidsOf(index)), site.pidsOf(0)]
+    const all = site.nodes.flatMap(({ index }) => site.pidsOf(index))
+    const spared = site.pidsOf(0)
     return {
       'MiB of memory': memoryMib(all),
       'open files': openFiles(all),

@@ -8,10 +8,8 @@ import { buildShim } from '../../bench/harness/fault-io.js'
 import { metric } from '../../bench/harness/figures.js'
 import { fetchPage } from '../../bench/harness/fetch-page.js'
 import { emptyBytes, equalBytes } from '../../src/common/encoding/bytes.js'
-import { connect } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
-import { openConnection } from '../../src/client/connect/connection.js'
-import type { Connection, ConnectOptions } from '../../src/client/connect/connection.js'
+import { connect, type KarstClient } from '../../src/index.js'
+import { openConnection, type Connection, type ConnectOptions } from '../../src/client/connect/connection.js'
 import { commandTls, tlsEnvironment } from '../../src/security/command-tls.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import type { StoreSummary } from '../../src/supervisor/node-pages.js'
@@ -19,12 +17,10 @@ import { noLog } from '../../src/runtime/process/logging.js'
 import { TidbProcess, tidbProgram } from '../../src/supervisor/tidb-process.js'
 import type { TlsCredentials } from '../../src/transport/tls/credentials.js'
 import { freePorts } from '../../src/verify/free-ports.js'
-import { ProcessCluster } from '../../src/verify/process-cluster.js'
-import type { NodeProcess } from '../../src/verify/process-cluster.js'
+import { ProcessCluster, type NodeProcess } from '../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { RegionRoute } from '../../src/wire/messages.js'
-import { encryptionSettings } from '../releases/nodes.js'
-import type { Run } from '../releases/nodes.js'
+import { encryptionSettings, type Run } from '../releases/nodes.js'
 import { currentRoot, programOf } from '../releases/releases.js'
 
 /** Caches and memtables must be full after the first quarter, or their filling would look like a leak. The Raft log has its defaults. */
@@ -91,7 +87,9 @@ export class Site {
       mapsSources: false,
     })
     const nodes = (await freePorts(shape.hosts)).map((port, index): NodeProcess => {
-      const [address, statusAddress, dataDir] = ['127.0.0.1:0', `127.0.0.1:${port}`, join(folder, `node-${index}`)]
+      const address = '127.0.0.1:0'
+      const statusAddress = `127.0.0.1:${port}`
+      const dataDir = join(folder, `node-${index}`)
       const disks = Array.from({ length: shape.disks }, (_, disk) => join(dataDir, `disk-${disk}`))
       for (const disk of disks) mkdirSync(disk, { recursive: true })
       const args = [
@@ -248,7 +246,8 @@ export class Site {
 
   /** The processes of a host, as they were last listed. */
   pidsOf(host: number): number[] {
-    const [member, node] = [this.processes.members[host]!, this.nodes[host]!]
+    const member = this.processes.members[host]!
+    const node = this.nodes[host]!
     const stores = this.#stores.get(node) ?? []
     return [member.child, node.child, ...stores].flatMap(one => one?.pid ?? [])
   }
@@ -293,7 +292,8 @@ export class Site {
     this.assertRunning()
     // A node restarts a store that has crashed, which would otherwise go unnoticed.
     for (const [node, stores] of this.#stores) {
-      const [restarts, kills] = [stores.reduce((sum, store) => sum + store.restarts, 0), this.#storeKills.get(node)!]
+      const restarts = stores.reduce((sum, store) => sum + store.restarts, 0)
+      const kills = this.#storeKills.get(node)!
       this.#storeKills.set(node, restarts)
       assert.ok(restarts === kills, `${nameOf(node)} has restarted stores ${restarts} times, after ${kills} kills`)
     }

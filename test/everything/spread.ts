@@ -76,7 +76,8 @@ export class Spread {
   /** A transaction whose outcome is unknown is repeated, which writes the same values. */
   async #write(): Promise<void> {
     await inParallel(Math.ceil(this.count / rowsPerTxn), lanes, async batch => {
-      const [first, end] = [batch * rowsPerTxn, Math.min((batch + 1) * rowsPerTxn, this.count)]
+      const first = batch * rowsPerTxn
+      const end = Math.min((batch + 1) * rowsPerTxn, this.count)
       const write = async (): Promise<true> => {
         await this.client.transact(async txn => {
           for (let at = first; at < end; at++) await txn.put(keyOf(at), String(this.#round))

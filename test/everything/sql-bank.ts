@@ -1,10 +1,8 @@
 /** A ledger's bank as tables of TiDB. */
 import assert from 'node:assert/strict'
 import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
-import { connectSql, rows, scalar } from '../compat/tidb/kit.js'
-import type { Sql } from '../compat/tidb/kit.js'
-import { documentBytes, documentOf, openingBalance, receiptsKept } from './ledger.js'
-import type { Ledger, Rows } from './ledger.js'
+import { connectSql, rows, scalar, type Sql } from '../compat/tidb/kit.js'
+import { documentBytes, documentOf, openingBalance, receiptsKept, type Ledger, type Rows } from './ledger.js'
 
 export const tableNames = ['accounts', 'tellers', 'receipts', 'documents']
 

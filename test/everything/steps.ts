@@ -12,8 +12,7 @@ import type { Load } from './load.js'
 import { overload } from './overload.js'
 import type { Step, StepName } from './plan.js'
 import { reboot } from './reboot.js'
-import { nameOf } from './site.js'
-import type { Site } from './site.js'
+import { nameOf, type Site } from './site.js'
 import { withSql } from './sql-bank.js'
 import { bankRange } from './tenant.js'
 
@@ -159,7 +158,8 @@ async function rotateKeys({ site }: Load): Promise<string> {
   }
   const before = await site.ctl<Reports>('encryption', 'status')
   const oldKeys = keysOf(before)
-  const [previous, next] = [site.masterKeyPath, site.newMasterKey()]
+  const previous = site.masterKeyPath
+  const next = site.newMasterKey()
   const digest = createHash('sha256').update(readFileSync(next)).digest('hex')
   reload(next, previous)
   const isSealed = async (): Promise<true> => {

@@ -1,9 +1,7 @@
 /** A ledger's bank in a named keyspace, used with a certificate that has no other rights. */
 import assert from 'node:assert/strict'
-import { KarstError, PermissionDeniedError } from '../../src/index.js'
-import type { KarstClient, Snapshot } from '../../src/index.js'
-import { receiptsKept } from './ledger.js'
-import type { Ledger, Rows } from './ledger.js'
+import { KarstError, PermissionDeniedError, type KarstClient, type Snapshot } from '../../src/index.js'
+import { receiptsKept, type Ledger, type Rows } from './ledger.js'
 import type { Site } from './site.js'
 
 /** The tenants' keys and TiDB's accounts contain it, so no encrypted file may. */

@@ -27,7 +27,8 @@ export function trendsOf(samples: readonly Sample[]): Trend[] {
         (peak, { quarter, figures }) => (quarter === wanted ? Math.max(peak, figures[name] ?? 0) : peak),
         0,
       )
-    const [early, late] = [peakIn(2), peakIn(4)]
+    const early = peakIn(2)
+    const late = peakIn(4)
     return { name, early, late, isLevel: late > 0 && late <= growthMax * early }
   })
 }

@@ -13,8 +13,7 @@ import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
 import type { Sent } from '../../src/kvproto/proto-codec.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { startCluster } from '../../src/server/cluster.js'
-import { storePages } from '../../src/http/store-pages.js'
-import type { StorePageSource } from '../../src/http/store-pages.js'
+import { storePages, type StorePageSource } from '../../src/http/store-pages.js'
 import type { NodeMetrics } from '../../src/metrics/metrics.js'
 import type { BrGcPause } from '../../src/backup/export/gc-pause.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -72,7 +71,8 @@ async function partOf(cf: string, entries: readonly Entry[], more: Sent<pb.KVMet
   const sized = (bytes: Uint8Array): Uint8Array[] => [new Uint8Array(Uint32Array.of(bytes.length).buffer), bytes]
   const plain = Buffer.concat(entries.flat().flatMap(sized))
   const stored = await logCodec.compress(plain)
-  const [name, file] = [`v1/${++files}.log`, Buffer.concat([latin('before'), stored, latin('after')])]
+  const name = `v1/${++files}.log`
+  const file = Buffer.concat([latin('before'), stored, latin('after')])
   writeFileSync(join(logs, name), file)
   s3.objects.set(name, file)
   const lengths = { length: BigInt(plain.length), rangeOffset: 6n, rangeLength: BigInt(stored.length) }
@@ -118,7 +118,8 @@ class Br {
     more: Sent<pb.ApplyRequest> = {},
   ): Promise<pb.ApplyResponse> {
     const rewriteRules = metas.map(() => ({ oldKeyPrefix: latin('ta'), newKeyPrefix: latin(into) }))
-    const [context, storageBackend] = [await this.context(into), { local: { path: logs } }]
+    const context = await this.context(into)
+    const storageBackend = { local: { path: logs } }
     return await this.sst.call('Apply', { context, storageBackend, metas, rewriteRules, ...more })
   }
 
@@ -143,7 +144,8 @@ class Br {
   }
 }
 
-const [v1, v2] = [new Br(true), new Br(false)]
+const v1 = new Br(true)
+const v2 = new Br(false)
 const one = await partOf('write', [[keyAt('ta1', 20), record('P', 19, 'v')]])
 
 await waitFor('the feature', patienceMs, () =>
@@ -339,7 +341,12 @@ const int = (value: number): string => `\x80${'\0'.repeat(6)}${String.fromCharCo
 for (const [name, br] of Object.entries({ V1: v1, V2: v2 })) {
   await t.test(`${name}: a restore is not continued over an index that an earlier run has rebuilt`, async t => {
     await setRatio(-1)
-    const [plain, partitioned, partition, untouched, reindexed, system] = [101, 102, 103, 104, 105, 106]
+    const plain = 101
+    const partitioned = 102
+    const partition = 103
+    const untouched = 104
+    const reindexed = 105
+    const system = 106
     let schemaVersion = 0
     /** Writes a schema key as BR does. Without a value, it deletes the key. @returns the error */
     const put = async (key: string, value?: unknown): Promise<string> => {

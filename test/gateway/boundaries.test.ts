@@ -7,8 +7,7 @@ import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { PDService, QueryRegionRequest, QueryRegionResponse } from '../../src/kvproto/generated/pdpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { fc } from '../fast-check.js'
@@ -30,7 +29,8 @@ const cluster = await startCluster({
     'split.detect-times': 1,
   },
 })
-const [standard, extra] = [cluster.pdAddresses[0]!, cluster.pdGrpcAddresses[0]!]
+const standard = cluster.pdAddresses[0]!
+const extra = cluster.pdGrpcAddresses[0]!
 const pd = new GrpcClient<PDService>(standard, 'pdpb.PD')
 const tikv = new GrpcClient<TikvService>(cluster.stores[0]!.standardGrpcAddress, 'tikvpb.Tikv')
 const native = cluster.connection()
@@ -82,7 +82,8 @@ const bundle = (group: string, ...rules: object[]): object => ({
 })
 
 async function commit(name: string): Promise<void> {
-  const [key, startVersion] = [bytes(name), await native.pd.tso(1)]
+  const key = bytes(name)
+  const startVersion = await native.pd.tso(1)
   await until(
     'a commit',
     async () =>
@@ -112,7 +113,8 @@ await t.test('a repaired boundary can be decoded, and has the same transactional
       fc.oneof(key, key.map(encodeBytes)),
       key.filter(one => one.length > 0),
       (seen, other) => {
-        const [before, row] = [view.boundary(seen), view.boundary(encodeBytes(other))]
+        const before = view.boundary(seen)
+        const row = view.boundary(encodeBytes(other))
         const after = txnBoundaryOf(before)
         return (
           (validateTxnBoundary(before) === undefined) === isDecodable(seen) &&
@@ -181,7 +183,8 @@ await t.test('a cluster gains transactional data and loses it again', async t =>
     const before = await starts()
     const why = /holds transactional data/
     for (const key of [bytes('n'), Buffer.concat([encoded('n'), Buffer.alloc(8)]), encoded('')]) {
-      const [context, engineKey] = [await contextAt(key), view.boundary(key)]
+      const context = await contextAt(key)
+      const engineKey = view.boundary(key)
       for (const [path, body, address] of [
         ['config/rule', rule('bad', key, emptyBytes)],
         ['config/rules', [rule('bad', emptyBytes, key)]],
@@ -305,10 +308,8 @@ await t.test('a cluster gains transactional data and loses it again', async t =>
   await t.test('QueryRegion responds as the three unary lookups do', async t => {
     const requests = codecOf<QueryRegionRequest>('pdpb.QueryRegionRequest')
     const keys = [...Array.from({ length: 200 }, (_, at) => encoded(`${'zamq'[at % 4]}${at}`)), emptyBytes]
-    const [prevKeys, known] = [
-      [encoded('z'), emptyBytes],
-      (await pd.call('GetRegion', { regionKey: encoded('t') })).region!,
-    ]
+    const prevKeys = [encoded('z'), emptyBytes]
+    const known = (await pd.call('GetRegion', { regionKey: encoded('t') })).region!
     const stream = pd.stream('QueryRegion')
     stream.write(requests.encode({ keys, prevKeys }))
     stream.end(requests.encode({ ids: [known.id, 0n, 999_999n, 2n ** 63n, ...(await hiddenIds()).map(BigInt)] }))
@@ -337,7 +338,8 @@ await t.test('a cluster gains transactional data and loses it again', async t =>
 
   await t.test('load on raw keys splits at an encoded key', async t => {
     const keys = Array.from({ length: 100 }, (_, at) => bytes(`u${at}`))
-    const [context, before] = [await contextAt(keys[0]!), await starts()]
+    const context = await contextAt(keys[0]!)
+    const before = await starts()
     await tikv.call('RawBatchPut', { context, pairs: keys.map(key => ({ key, value: key })) })
     await until('a split', async () =>
       (await Promise.all(keys.map(key => tikv.call('RawGet', { context, key })))).some(

@@ -3,8 +3,7 @@
  * backup-locations.test.ts follows the fields of a location further.
  */
 import { once } from 'node:events'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import protobuf from 'protobufjs/light.js'
 import { Readable } from 'node:stream'
@@ -36,9 +35,11 @@ type AnyService = Record<string, { readonly request: unknown; readonly response:
 
 const root = protobuf.Root.fromJSON(definitions as protobuf.INamespace)
 root.resolveAll()
-const [none, bytes] = [new Uint8Array(), (text: string): Buffer => Buffer.from(text)]
+const none = new Uint8Array()
+const bytes = (text: string): Buffer => Buffer.from(text)
 
-let [calls, nowMs] = [[] as unknown[], 0]
+let calls = [] as unknown[]
+let nowMs = 0
 /** Records each call of any method, and passes the method's result to its callback. */
 const recorder = <T>(result: (name: string) => unknown, fixed: Message = {}): T =>
   new Proxy(fixed, {
@@ -326,7 +327,8 @@ function otherValue({ field, value }: Place): unknown {
 }
 
 await t.test('a field has an effect, is refused, or is listed as harmless', async t => {
-  const [all, effective] = [new Set<string>(), new Set<string>()]
+  const all = new Set<string>()
+  const effective = new Set<string>()
   for (const trial of trials()) {
     const { field, name, value, run } = trial
     // Other tests cover these messages. A nested message has an effect through its fields.

@@ -1,20 +1,15 @@
 /** Whatever a gRPC client makes the server hold is counted, limited, and taken back when another client needs it. */
 import { once } from 'node:events'
-import { connect } from 'node:http2'
-import type { ClientHttp2Stream } from 'node:http2'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
-import t from 'tap'
-import type { Test } from 'tap'
+import { connect, type ClientHttp2Stream } from 'node:http2'
+import { createServer, type AddressInfo } from 'node:net'
+import t, { type Test } from 'tap'
 import { ok } from '../../src/common/result.js'
 import type { Role } from '../../src/common/roles.js'
 import type { ChangeDataService } from '../../src/kvproto/generated/cdcpb.js'
 import type { PDService } from '../../src/kvproto/generated/pdpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { Status } from '../../src/gateway/grpc/call.js'
-import type { UnaryCalls } from '../../src/gateway/grpc/call.js'
-import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import type { GrpcServerOptions } from '../../src/gateway/grpc/grpc-server.js'
+import { Status, type UnaryCalls } from '../../src/gateway/grpc/call.js'
+import { GrpcServer, type GrpcServerOptions } from '../../src/gateway/grpc/grpc-server.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { ResponseBudget } from '../../src/gateway/grpc/response-budget.js'
 import { batchCommands } from '../../src/gateway/kv/batch-commands.js'
@@ -26,7 +21,8 @@ import { framed, outcomeOf, testEnv, until } from './raw-grpc.js'
 
 const mib = 1 << 20
 const { env, clock, errors } = testEnv()
-const [getPath, tsoPath] = ['/tikvpb.Tikv/RawGet', '/pdpb.PD/Tso']
+const getPath = '/tikvpb.Tikv/RawGet'
+const tsoPath = '/pdpb.PD/Tso'
 const encoded = (type: string, message: object): Buffer => framed(codecOf(type).encode(message))
 const get = (bytes: number): Buffer => encoded('kvrpcpb.RawGetRequest', { key: Buffer.alloc(bytes) })
 const repeated = (message: Buffer, bytes: number): Buffer => Buffer.alloc(bytes - (bytes % message.length), message)
@@ -117,7 +113,9 @@ t.test('input behind unread responses is counted on every kind of stream', async
 
 t.test('700 Tso streams that read nothing', { skip: !isLong }, async t => {
   const { dial } = await start(t, {})
-  const [greedy, input, before] = [await dial(undefined, 0), repeated(tso, mib - 16), process.memoryUsage.rss()]
+  const greedy = await dial(undefined, 0)
+  const input = repeated(tso, mib - 16)
+  const before = process.memoryUsage.rss()
   for (let count = 0; count < 700; count++) await written(greedy.open(tsoPath), input)
   const grownMib = Math.round((process.memoryUsage.rss() - before) / mib)
   t.ok(grownMib < 350, `${grownMib} MiB`)
@@ -196,7 +194,9 @@ t.test('open calls and forwarded calls have quotas', async t => {
   await until(() => server.streams.limitedCalls.total === 49)
   t.equal(await (await dial('read-only')).call(getPath, get(1)), Status.RESOURCE_EXHAUSTED)
   t.equal(await (await dial('read-write')).call(getPath, get(1)), Status.OK)
-  const [greedy, other, forward] = [await dial(), await dial(), { 'tikv-forwarded-host': 'store.invalid:1' }]
+  const greedy = await dial()
+  const other = await dial()
+  const forward = { 'tikv-forwarded-host': 'store.invalid:1' }
   for (let count = 0; count < 448; count++) greedy.open(getPath, forward)
   t.match(await outcomeOf(greedy.open(getPath, forward).end()), {
     code: Status.RESOURCE_EXHAUSTED,

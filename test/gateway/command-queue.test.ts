@@ -1,12 +1,10 @@
 // Commands of a batch that wait for admission before they are parsed.
 import protobuf from 'protobufjs'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { EarlyAdmission, WaitingRequest } from '../../src/common/flow/waiting-request.js'
 import { storeId } from '../../src/common/ids.js'
 import { err, ok } from '../../src/common/result.js'
-import { storeServices } from '../../src/gateway/kv/store-services.js'
-import type { StoreGrpcOptions } from '../../src/gateway/kv/store-services.js'
+import { storeServices, type StoreGrpcOptions } from '../../src/gateway/kv/store-services.js'
 import { batchCommands } from '../../src/gateway/kv/batch-commands.js'
 import { CommandHints } from '../../src/gateway/kv/load-hints.js'
 import { RunningRequests } from '../../src/gateway/kv/running-requests.js'
@@ -26,7 +24,9 @@ const context = {
   peer: { id: 8n, storeId: 1n },
   apiVersion: 2,
 }
-const [key, rawKey, version] = [Buffer.from('x\0\0\x05k'), Buffer.from('r\0\0\x05k'), 1_234n << 18n]
+const key = Buffer.from('x\0\0\x05k')
+const rawKey = Buffer.from('r\0\0\x05k')
+const version = 1_234n << 18n
 const queued = {
   RawGet: { context, key: rawKey },
   RawBatchGet: { context, keys: [rawKey, rawKey] },
@@ -250,11 +250,10 @@ t.test('waiting commands count against the memory for requests', async t => {
 })
 
 t.test('a flood leaves held memory to another lane, until both have about the same', async t => {
-  const [running, block] = [new RunningRequests(256 << 20), 64 << 10]
-  const [flood, other] = [
-    { remote: 'a', bytes: 0 },
-    { remote: 'b', bytes: 0 },
-  ]
+  const running = new RunningRequests(256 << 20)
+  const block = 64 << 10
+  const flood = { remote: 'a', bytes: 0 }
+  const other = { remote: 'b', bytes: 0 }
   const fill = (lane: typeof flood): void => {
     while (!running.isFullFor(lane.bytes) && running.hold(lane, block)) lane.bytes += block
   }

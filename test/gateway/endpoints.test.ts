@@ -7,8 +7,7 @@ import { key, OpenEndpoint } from './open-endpoint.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { ClusterService, KVService } from '../../src/kvproto/generated/etcdserverpb.js'
 import type { KeyspaceService } from '../../src/kvproto/generated/keyspacepb.js'
-import { OperatorStatus } from '../../src/kvproto/generated/pdpb.js'
-import type { PDService, TsoRequest, TsoResponse } from '../../src/kvproto/generated/pdpb.js'
+import { OperatorStatus, type PDService, type TsoRequest, type TsoResponse } from '../../src/kvproto/generated/pdpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -218,7 +217,8 @@ t.test('regions are split, and a range is destroyed across them', async t => {
   await t.test('a range is destroyed in all regions, whatever it holds and whichever store gets the call', async t => {
     const committed = async (...names: readonly string[]): Promise<void> => {
       for (const name of names) {
-        const [context, startVersion] = [await contextOf(key(name)), await timestamp()]
+        const context = await contextOf(key(name))
+        const startVersion = await timestamp()
         const { errors } = await tikv.call('KvPrewrite', {
           context,
           mutations: [{ op: 0, key: key(name), value: Buffer.from('1') }],

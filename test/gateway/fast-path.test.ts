@@ -1,6 +1,5 @@
 /** What the store sees of a command that the fast path cannot finish, and what the fast path does with bad input. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { ServerError } from '../../src/common/errors.js'
 import { storeId } from '../../src/common/ids.js'
 import { limits } from '../../src/common/flow/limits.js'
@@ -9,8 +8,7 @@ import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { BatchCommandsResponse, BatchedRequest, BatchedResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
-import { storeServices } from '../../src/gateway/kv/store-services.js'
-import type { StoreGrpcOptions } from '../../src/gateway/kv/store-services.js'
+import { storeServices, type StoreGrpcOptions } from '../../src/gateway/kv/store-services.js'
 import { isFast } from './fast-path.js'
 import { framed, listen, RawGrpc, testEnv } from './raw-grpc.js'
 
@@ -22,7 +20,8 @@ const context = {
   taskId: 1n << 40n,
   resourceGroupTag: Buffer.from('tag'),
 }
-const [key, rawKey] = [Buffer.from('x\0\0\0k'), Buffer.from('r\0\0\0k')]
+const key = Buffer.from('x\0\0\0k')
+const rawKey = Buffer.from('r\0\0\0k')
 const writes = { context, mutations: [{ key, value: key }], primaryLock: key, startVersion: 5n, forUpdateTs: 6n }
 const commands = {
   RawGet: { context, key: rawKey },
@@ -205,7 +204,8 @@ t.test('a bug in the fast path is logged, and the general path serves the comman
 t.test('damaged commands are not logged as bugs, and the fast path runs none that the decoder refuses', async t => {
   const { env, errors } = testEnv()
   const codec = codecOf<BatchedRequest>('tikvpb.BatchedRequest')
-  let [accepted, refused] = [0, 0]
+  let accepted = 0
+  let refused = 0
   for (const name of names) {
     const whole = encode({ [name]: commands[name] })
     for (let at = 0; at < whole.length; at++) {

@@ -1,7 +1,6 @@
 /** A `gc.life-time` that the operator has set limits every call with which an external collector moves a safe point. */
 import t from 'tap'
-import { physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { physicalOf, type Ts } from '../../src/common/ids.js'
 import { savedSafePointKey } from '../../src/gateway/pd/pd-safe-points.js'
 import type { KVService } from '../../src/kvproto/generated/etcdserverpb.js'
 import type { PDService } from '../../src/kvproto/generated/pdpb.js'

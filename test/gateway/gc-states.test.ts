@@ -9,10 +9,8 @@ import { GrpcClient } from './grpc-client.js'
 useSteadyClock()
 
 const cluster = await startCluster({ stores: 1, pdConfig: { 'gc.life-time': '0s' } })
-const [pd, etcd] = [
-  new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD'),
-  new EtcdClient(cluster.pdAddresses[0]!),
-]
+const pd = new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD')
+const etcd = new EtcdClient(cluster.pdAddresses[0]!)
 t.teardown(async () => {
   pd.close()
   etcd.close()

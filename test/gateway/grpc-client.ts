@@ -1,7 +1,5 @@
-import { Client, credentials } from '@grpc/grpc-js'
-import type { ClientDuplexStream, ServiceError } from '@grpc/grpc-js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { Client, credentials, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 
 const same = (bytes: Buffer): Buffer => bytes
 

@@ -1,30 +1,23 @@
 /** The gRPC server by itself: call lifetimes, backpressure, budgets, keep-alive and forwarding. */
 import { once } from 'node:events'
-import { constants, createServer as createHttp2Server } from 'node:http2'
-import type { ServerHttp2Stream } from 'node:http2'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { constants, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2'
+import { connect, createServer, type AddressInfo } from 'node:net'
 import { gzipSync } from 'node:zlib'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { BackupService } from '../../src/kvproto/generated/backup.js'
 import type { ChangeDataEvent, ChangeDataRequest, ChangeDataService } from '../../src/kvproto/generated/cdcpb.js'
 import type { RawGetRequest, RawGetResponse } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { BatchCommandsRequest, TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { CallError, Status } from '../../src/gateway/grpc/call.js'
-import type { CallContext, UnaryCalls } from '../../src/gateway/grpc/call.js'
-import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import type { GrpcServerOptions } from '../../src/gateway/grpc/grpc-server.js'
+import { CallError, Status, type CallContext, type UnaryCalls } from '../../src/gateway/grpc/call.js'
+import { GrpcServer, type GrpcServerOptions } from '../../src/gateway/grpc/grpc-server.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { batchCommands } from '../../src/gateway/kv/batch-commands.js'
 import { framed, listen, outcomeOf, RawGrpc, testEnv, until } from './raw-grpc.js'
 
 const { env, clock, errors } = testEnv()
-const [getPath, batchPath, feedPath] = [
-  '/tikvpb.Tikv/RawGet',
-  '/tikvpb.Tikv/BatchCommands',
-  '/cdcpb.ChangeData/EventFeed',
-]
+const getPath = '/tikvpb.Tikv/RawGet'
+const batchPath = '/tikvpb.Tikv/BatchCommands'
+const feedPath = '/cdcpb.ChangeData/EventFeed'
 const get = (key: Uint8Array, cf = ''): Buffer => codecOf<RawGetRequest>('kvrpcpb.RawGetRequest').encode({ key, cf })
 const valueOf = (message: Buffer | undefined): Buffer =>
   Buffer.from(codecOf<RawGetResponse>('kvrpcpb.RawGetResponse').decode(message!).value)
@@ -231,7 +224,8 @@ t.test("the server reports a health check with its client's address", async t =>
 })
 
 t.test('calls are forwarded to registered stores only', async t => {
-  const [target, outsider] = [await start(t), await start(t)]
+  const target = await start(t)
+  const outsider = await start(t)
   const { client, seen } = await start(t, { forwardTo: () => Promise.resolve([target.address]) })
   const via = { 'tikv-forwarded-host': target.address }
   const value = Buffer.alloc(3 << 20, 7)

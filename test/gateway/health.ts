@@ -1,6 +1,5 @@
 import { GrpcClient } from './grpc-client.js'
-import type { HealthService } from '../../src/kvproto/generated/grpc.js'
-import { ServingStatus } from '../../src/kvproto/generated/grpc.js'
+import { type HealthService, ServingStatus } from '../../src/kvproto/generated/grpc.js'
 
 export const Health = {
   async isServing(address: string): Promise<boolean> {

@@ -2,15 +2,12 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import * as http2 from 'node:http2'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import * as tls from 'node:tls'
 import { Worker } from 'node:worker_threads'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { Http2Connection } from '../../src/gateway/grpc/http2-connection.js'
-import { packFields, WriteFlag } from '../../src/gateway/grpc/http2-stream.js'
-import type { Fields, Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
+import { packFields, WriteFlag, type Fields, type Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
 import { RawGrpc, until } from './raw-grpc.js'
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1')
@@ -151,7 +148,8 @@ for (const isRelayed of [false, true]) {
     t.test('a client that stops reading its socket gets everything later', async t => {
       const { seen, raw } = await start(t, isRelayed)
       const socket = raw().pause()
-      const [window, increment] = [Buffer.of(0, 4, 0x40, 0, 0, 0), Buffer.of(0x40, 0, 0, 0)]
+      const window = Buffer.of(0, 4, 0x40, 0, 0, 0)
+      const increment = Buffer.of(0x40, 0, 0, 0)
       // HPACK: POST, http, /, and the authority "a".
       const request = frame(1, 4, 1, Buffer.of(0x83, 0x86, 0x84, 0x01, 1, 0x61))
       socket.write(Buffer.concat([preface, frame(4, 0, 0, window), frame(8, 0, 0, increment), request]))
@@ -265,7 +263,8 @@ t.test('an immediate response reaches the socket object in the iteration that re
   let received = ''
   socket.on('data', (chunk: Buffer) => (received += chunk.toString('latin1')))
   await until(() => received.includes('first'))
-  const [stream, served] = [seen.streams[0]!, seen.sockets[0]!]
+  const stream = seen.streams[0]!
+  const served = seen.sockets[0]!
   const before = served.bytesWritten
   const written = await new Promise<number>(resolve => {
     stream.listener!.onData = chunk => {

@@ -4,8 +4,7 @@ import { readdirSync, readlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { iterationBytesMax, loopShare } from '../../src/backup/external/loop-share.js'
-import { heldIngestMsMax } from '../../src/common/errors.js'
-import type { ServerError } from '../../src/common/errors.js'
+import { heldIngestMsMax, type ServerError } from '../../src/common/errors.js'
 import { addImportService } from '../../src/gateway/import/import-service.js'
 import { Refused } from '../../src/gateway/kv/region-errors.js'
 import type * as pb from '../../src/kvproto/generated/import_sstpb.js'
@@ -42,7 +41,9 @@ await t.test('an ingest outlasts a long compaction, but not any other refusal', 
 })
 
 await t.test('a download that waits for the speed limit closes its files when its node stops', async t => {
-  const [dataDir, backups, anyPort] = [folder(t), folder(t), '127.0.0.1:0']
+  const dataDir = folder(t)
+  const backups = folder(t)
+  const anyPort = '127.0.0.1:0'
   writeFileSync(join(backups, 'slow_write.sst'), randomBytes(3_000))
   const cluster = await startCluster({ stores: 1, dataDir, storeConfig: { 'server.grpc-addr': anyPort } })
   const pd = new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD')

@@ -13,8 +13,7 @@ import type * as pb from '../../src/kvproto/generated/import_sstpb.js'
 import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { PDService } from '../../src/kvproto/generated/pdpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { onCluster } from '../backup/kit.js'
@@ -137,7 +136,8 @@ class Importer {
   }
 
   async scan(name: string): Promise<string[][]> {
-    const [context, version] = [await this.context(name), await client.pd.tso(1)]
+    const context = await this.context(name)
+    const version = await client.pd.tso(1)
     const { pairs } = await this.kv.call('KvScan', {
       context,
       startKey: this.key(name),
@@ -175,7 +175,8 @@ for (const [layout, importer] of Object.entries(layouts)) {
       `a${1_000 + at}`,
       at === 7 ? 'long'.repeat(500) : `${layout}${at}`,
     ])
-    const [context, commitTs] = [await importer.context('a'), await client.pd.tso(1)]
+    const context = await importer.context('a')
+    const commitTs = await client.pd.tso(1)
     const { metas } = await importer.write(context, commitTs, rows)
     t.same(await importer.scan('a'), [], 'nothing is visible before the ingest')
     t.equal((await importer.sst.call('Ingest', { context, sst: metas[0] })).error, undefined)
@@ -218,7 +219,8 @@ await t.test('lock and rollback records above the commit timestamp do not hide a
   const commitTs = await client.pd.tso(1)
   const context = await v1.context('c')
   const lock = async (name: string): Promise<() => Promise<unknown>> => {
-    const [key, startVersion] = [v1.key(name), await client.pd.tso(1)]
+    const key = v1.key(name)
+    const startVersion = await client.pd.tso(1)
     await v1.kv.call('KvPrewrite', {
       context,
       mutations: [{ op: 2, key }],
@@ -278,7 +280,9 @@ await t.test('an ingest into a watched range is refused', async t => {
 })
 
 await t.test('so is one that arrives between two polls of a watch', async t => {
-  const [start, end, afterKey] = [encodeBytes(keyspace.key('w')), encodeBytes(keyspace.key('x')), new Uint8Array()]
+  const start = encodeBytes(keyspace.key('w'))
+  const end = encodeBytes(keyspace.key('x'))
+  const afterKey = new Uint8Array()
   const after = await client.pd.tso(1)
   await waitFor('the refusal', patienceMs, async () => {
     await onCluster(cluster, link =>
@@ -322,7 +326,8 @@ async function writeSst(name: string, rows: readonly (readonly [key: Uint8Array,
   const path = mkdtempSync(join(folder, 'writer-'))
   const engine = openRocksEngine({ path })
   engine.ingestFiles.list()
-  const [writer, batch] = [engine.ingestFiles.create(), new BatchWriter()]
+  const writer = engine.ingestFiles.create()
+  const batch = new BatchWriter()
   for (const [key, value] of rows)
     batch.put(Cf.Default, Buffer.concat([Buffer.from('z'), key]), Buffer.from(value, 'latin1'))
   writer.add(batch.finish(), () => {})
@@ -371,7 +376,8 @@ await t.test('files that share a uuid', async t => {
     )
   }
 
-  const [context, commitTs] = [await v1.context('uc'), await client.pd.tso(1)]
+  const context = await v1.context('uc')
+  const commitTs = await client.pd.tso(1)
   const write = async (name: string, id = randomBytes(16)) =>
     (await v1.write(context, commitTs, [[name, 'v']], id)).metas[0]!
   const ingest = async (...ssts: Sent<pb.SSTMeta>[]) =>
@@ -391,14 +397,16 @@ await t.test('files that share a uuid', async t => {
     ['uc4', 'v'],
   ])
 
-  const [other, id] = [await v1.context('a'), randomBytes(16)]
+  const other = await v1.context('a')
+  const id = randomBytes(16)
   const { metas: ssts } = await v1.write(other, commitTs, [['ab', 'v']], id)
   t.equal(await ingest(await write('uc5', id)), undefined, 'one uuid in two regions')
   t.equal((await v1.sst.call('MultiIngest', { context: other, ssts })).error, undefined)
   t.same([await v1.scan('ab'), await v1.scan('uc5')], [[['ab', 'v']], [['uc5', 'v']]])
 
   const streamed = randomBytes(16)
-  const [stream, codec] = [v1.sst.stream('RawWrite'), codecOf<pb.RawWriteRequest>('import_sstpb.RawWriteRequest')]
+  const stream = v1.sst.stream('RawWrite')
+  const codec = codecOf<pb.RawWriteRequest>('import_sstpb.RawWriteRequest')
   const versions = await write('ud', streamed)
   stream.write(codec.encode({ meta: { uuid: streamed, regionId: context.regionId, regionEpoch: context.regionEpoch } }))
   stream.end(codec.encode({ batch: { pairs: [{ key: v1.key('ue'), value: Buffer.from('raw') }] } }))
@@ -460,7 +468,8 @@ await t.test('Download decrypts files with the key of the request and the IV of 
   const cipherInfo = { cipherType: 3, cipherKey: randomBytes(24) }
   const rewriteRule = { oldKeyPrefix: importer.key('g'), newKeyPrefix: importer.key('secret') }
   const files = ['write', 'default'].map(cf => {
-    const [name, cipherIv] = [`secret_${cf}.sst`, randomBytes(16)]
+    const name = `secret_${cf}.sst`
+    const cipherIv = randomBytes(16)
     const path = join(backups, name)
     writeFileSync(path, createCipheriv('aes-192-ctr', cipherInfo.cipherKey, cipherIv).update(readFileSync(path)))
     const range = { start: importer.key('secret'), end: importer.key('secret3') }
@@ -506,7 +515,8 @@ await t.test('raw rows are downloaded and written in both views', async t => {
       ['j2', 'two'],
     ])
     const rawWrite = async (ttl: bigint): Promise<string | undefined> => {
-      const [context, stream] = [await importer.context('j'), importer.sst.stream('RawWrite')]
+      const context = await importer.context('j')
+      const stream = importer.sst.stream('RawWrite')
       const codec = codecOf<pb.RawWriteRequest>('import_sstpb.RawWriteRequest')
       stream.write(
         codec.encode({ meta: { uuid: randomBytes(16), regionId: context.regionId, regionEpoch: context.regionEpoch } }),
@@ -597,7 +607,8 @@ await t.test('a cancelled download does not wait for the speed limit', async t =
   await writeSst('slow_write.sst', [[versioned(v1.key('l1'), 400), 'P\xac\x02v\x04slow']])
   const open = (): number =>
     readdirSync(folder, { recursive: true }).filter(path => String(path).endsWith('.download')).length
-  const [own, context] = [new Importer(true, 't'), await v1.context('l')]
+  const own = new Importer(true, 't')
+  const context = await v1.context('l')
   await own.sst.call('SetDownloadSpeedLimit', { speedLimit: 1n })
   const streams = Array.from({ length: 8 }, () => own.sst.stream('Download').on('error', () => {}))
   for (const stream of streams) {

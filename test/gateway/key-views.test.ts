@@ -13,8 +13,11 @@ const cluster = await startCluster({
   storeConfig: { 'server.grpc-addr': anyPort },
   pdConfig: { 'grpc-addr': anyPort },
 })
-const [store, standard, extra] = [cluster.stores[0]!, cluster.pdAddresses[0]!, cluster.pdGrpcAddresses[0]!]
-const [pd1, pd2] = [new GrpcClient<PDService>(standard, 'pdpb.PD'), new GrpcClient<PDService>(extra, 'pdpb.PD')]
+const store = cluster.stores[0]!
+const standard = cluster.pdAddresses[0]!
+const extra = cluster.pdGrpcAddresses[0]!
+const pd1 = new GrpcClient<PDService>(standard, 'pdpb.PD')
+const pd2 = new GrpcClient<PDService>(extra, 'pdpb.PD')
 const v1 = new GrpcClient<TikvService>(store.standardGrpcAddress, 'tikvpb.Tikv')
 const v2 = new GrpcClient<TikvService>(store.grpcAddress, 'tikvpb.Tikv')
 t.teardown(async () => {
@@ -54,7 +57,9 @@ await t.test('the views of one region, and of the regions that bundles split fro
   await t.test('the V2 view cannot reach V1 keys', async t => {
     const { region, leader: peer } = await pd1.call('GetRegion', {})
     const context = { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
-    const [key, value, startVersion] = [bytes('any'), bytes('v'), await cluster.client().pd.tso(2)]
+    const key = bytes('any')
+    const value = bytes('v')
+    const startVersion = await cluster.client().pd.tso(2)
     const version = startVersion + 1n
     t.equal((await v1.call('RawPut', { context, key, value })).error, '')
     await v1.call('KvPrewrite', {
@@ -115,7 +120,8 @@ await t.test('the views of one region, and of the regions that bundles split fro
   await t.test('a region inside the V1 view is empty in the V2 view', async t => {
     const { region, leader: peer } = await pd1.call('GetRegion', { regionKey: encodeBytes(bytes('t11')) })
     const context = { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
-    const [key, startVersion] = [bytes('t11'), await cluster.client().pd.tso(1)]
+    const key = bytes('t11')
+    const startVersion = await cluster.client().pd.tso(1)
     await v1.call('KvPrewrite', {
       context,
       mutations: [{ key, value: key }],

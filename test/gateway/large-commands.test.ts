@@ -25,7 +25,8 @@ const keyOf = (table: string, at: number): Buffer => Buffer.from(`${table}${Stri
 const context = await grpc.contextOf('txn', keyOf('a', 0))
 
 async function commit(pairs: readonly { readonly key: Buffer; readonly value: Buffer }[]): Promise<void> {
-  const [startVersion, keys] = [await timestamp(), pairs.map(({ key }) => key)]
+  const startVersion = await timestamp()
+  const keys = pairs.map(({ key }) => key)
   const { errors } = await tikv.call('KvPrewrite', {
     context,
     startVersion,
@@ -60,7 +61,8 @@ await t.test('a pessimistic lock returns 20 MB of values, in order', async t => 
       waitTimeout: -1n,
       mutations: some.map(key => ({ op: Op.PessimisticLock, key })),
     })
-  const [own, other] = [await timestamp(), await timestamp()]
+  const own = await timestamp()
+  const other = await timestamp()
   await lock(keys.slice(19, 20), other)
   const blocked = await lock(keys, own)
   t.same(
@@ -132,7 +134,8 @@ await t.test('a prewrite and a commit take more keys than those of the binary pr
 })
 
 await t.test('MvccGetByKey lists every version of a large row once', async t => {
-  const [key, sizes] = [keyOf('c', 0), [1, 700_000, 2, 700_001, 700_002, 3, 700_003, 4]]
+  const key = keyOf('c', 0)
+  const sizes = [1, 700_000, 2, 700_001, 700_002, 3, 700_003, 4]
   for (const size of sizes) await commit([{ key, value: Buffer.alloc(size) }])
   const { error, info } = await tikv.call('MvccGetByKey', { context, key })
   const sizeAt = new Map(info?.values.map(({ startTs, value }) => [startTs, value.length]))
@@ -145,7 +148,9 @@ await t.test('MvccGetByKey lists every version of a large row once', async t => 
 
 await t.test('a flush of 20 MB runs in parts, and again after a lock in its middle is gone', async t => {
   const mutations = Array.from({ length: 20 }, (_, at) => ({ key: keyOf('f', at), value: Buffer.alloc(1e6, at) }))
-  const [keys, other, startTs] = [mutations.map(({ key }) => key), await timestamp(), await timestamp()]
+  const keys = mutations.map(({ key }) => key)
+  const other = await timestamp()
+  const startTs = await timestamp()
   const flush = () =>
     tikv.call('KvFlush', { context, mutations, primaryKey: keys[19], startTs, generation: 1n, lockTtl: 600_000n })
   await tikv.call('KvPrewrite', {

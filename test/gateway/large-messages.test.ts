@@ -1,8 +1,7 @@
 /** Large requests and responses, against a store whose answers are given. */
 import { once } from 'node:events'
 import { connect } from 'node:http2'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { deflateSync, gzipSync } from 'node:zlib'
 import t from 'tap'
@@ -23,8 +22,7 @@ import type {
 } from '../../src/kvproto/generated/tikvpb.js'
 import type { MessageStream } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { counting } from '../../src/gateway/grpc/value-count.js'
 import { rawCommands } from '../../src/gateway/kv/raw-commands.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
@@ -134,7 +132,8 @@ t.test(
       stream.write(Buffer.alloc(mebibytes << 20))
       return once(stream, 'data')
     }
-    const [first, second] = [client.stream('BatchCommands'), client.stream('BatchCommands')]
+    const first = client.stream('BatchCommands')
+    const second = client.stream('BatchCommands')
     await send(first, 24)
     await t.rejects(send(client.stream('BatchCommands'), 24), /RESOURCE_EXHAUSTED.*memory together/)
     await t.resolves(send(second, 16), 'a message within the usual limit is not counted')

@@ -2,8 +2,7 @@
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { Status } from '../../src/gateway/grpc/call.js'
-import type { StreamCalls, UnaryCalls } from '../../src/gateway/grpc/call.js'
+import { Status, type StreamCalls, type UnaryCalls } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { ResponseBudget } from '../../src/gateway/grpc/response-budget.js'
@@ -26,7 +25,8 @@ void t.test('an incomplete request gives way only if it arrives too slowly', asy
       {} as StreamCalls<TikvService>,
     )
     const address = await listen(t, server)
-    const [slow, request] = [new RawGrpc(t, address), get(500_000)]
+    const slow = new RawGrpc(t, address)
+    const request = get(500_000)
     const stream = slow.open(path)
     const outcome = outcomeOf(stream)
     let at = 0
@@ -52,7 +52,8 @@ void t.test('an incomplete request gives way only if it arrives too slowly', asy
 void t.test('a large response counts as being read while its socket takes it at the minimum rate', async t => {
   const world = new FakeWorld()
   const budget = new ResponseBudget(world.env('store') as Env)
-  const [startMs, closed] = [world.nowMs, [] as number[]]
+  const startMs = world.nowMs
+  const closed = [] as number[]
   for (const bytesPerMs of [0, 2, 10]) {
     budget
       .open(

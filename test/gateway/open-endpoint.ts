@@ -3,8 +3,7 @@ import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { Store } from '../../src/kvproto/generated/metapb.js'
 import type { GetMembersResponse, PDService, TsoRequest, TsoResponse } from '../../src/kvproto/generated/pdpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
 
 /** A key of a transaction, as clients of TiKV send it. */

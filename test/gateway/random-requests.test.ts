@@ -7,20 +7,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { status } from '@grpc/grpc-js'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { seededRandom } from '../../src/verify/random.js'
 import { isLong, rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { answersOf, GrpcClient } from './grpc-client.js'
-import { GrpcCluster } from './grpc-cluster.js'
-import type { ApiVersion, KeyMode } from './grpc-cluster.js'
-import { RandomRequests } from './random-requests.js'
-import type { Message } from './random-requests.js'
+import { GrpcCluster, type ApiVersion, type KeyMode } from './grpc-cluster.js'
+import { RandomRequests, type Message } from './random-requests.js'
 
 useSteadyClock()
 
@@ -132,7 +128,8 @@ class Run {
 
   async #send({ service, name }: Method, now: bigint): Promise<void> {
     const { mode, request } = this.#requests.draw(service, name, now)
-    const [options, isBatched] = [this.#requests.readOptions(), batchable.has(name) && this.#requests.chance(0.3)]
+    const options = this.#requests.readOptions()
+    const isBatched = batchable.has(name) && this.#requests.chance(0.3)
     const mayCommit = name === 'KvPrewrite' && this.#requests.chance(0.6)
     if (
       !(await this.#try(service, name, request, () => this.#toStore(name, mode, request, options, isBatched))) ||
@@ -185,7 +182,8 @@ class Run {
     const client = this.#grpc.store(Number(region.peer!.storeId)) as unknown as GrpcClient<AnyService>
     const whole = { ...request, context: { ...region, ...options } }
     if (!isBatched) return (await client.call(name, whole as Sent<unknown>)) as Message
-    const [stream, cmd] = [client.stream('BatchCommands'), name.replace('Kv', '')]
+    const stream = client.stream('BatchCommands')
+    const cmd = name.replace('Kv', '')
     stream.end(
       codecOf<BatchCommandsRequest>('tikvpb.BatchCommandsRequest').encode({
         requests: [{ [cmd]: whole }],

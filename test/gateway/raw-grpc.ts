@@ -1,9 +1,13 @@
 /** gRPC as bytes on HTTP/2, for what a well-behaved client library would not send. */
 import { once } from 'node:events'
-import { connect } from 'node:http2'
-import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import {
+  connect,
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+} from 'node:http2'
+import { createServer, type AddressInfo } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import type { Test } from 'tap'
 import type { Env } from '../../src/common/env.js'

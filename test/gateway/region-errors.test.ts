@@ -2,8 +2,7 @@
 import t from 'tap'
 import type { Region } from '../../src/common/cluster/region.js'
 import type { RegionError } from '../../src/common/errors.js'
-import { storeId } from '../../src/common/ids.js'
-import type { PeerId, RegionId } from '../../src/common/ids.js'
+import { storeId, type PeerId, type RegionId } from '../../src/common/ids.js'
 import { err, ok } from '../../src/common/result.js'
 import { Identity } from '../../src/common/roles.js'
 import type { EncodedHandler, MessageReceiver, MessageStream } from '../../src/gateway/grpc/call.js'
@@ -11,8 +10,7 @@ import type { MethodTable } from '../../src/gateway/grpc/method-table.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { ExpiredDeadlines } from '../../src/gateway/kv/expired-deadlines.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
-import { addTikvService } from '../../src/gateway/kv/tikv-service.js'
-import type { TikvServiceOptions } from '../../src/gateway/kv/tikv-service.js'
+import { addTikvService, type TikvServiceOptions } from '../../src/gateway/kv/tikv-service.js'
 import type { BatchCommandsResponse, BatchedResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
@@ -22,7 +20,8 @@ import type { RpcName } from '../../src/wire/messages.js'
 import { Machine } from '../sim/loads/machine.js'
 
 const regionId = 7 as RegionId
-const [key, rawKey] = [Buffer.from('x\0\0\0k'), Buffer.from('r\0\0\0k')]
+const key = Buffer.from('x\0\0\0k')
+const rawKey = Buffer.from('r\0\0\0k')
 const usualContext = { regionId: 7n, regionEpoch: { version: 3n }, peer: { id: 8n, storeId: 1n }, apiVersion: 2 }
 const commandsOf = (context: object = usualContext) => ({
   RawGet: { context, key: rawKey },

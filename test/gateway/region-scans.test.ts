@@ -1,20 +1,16 @@
 /** gRPC's scans of many regions are fetched, encoded and sent in pages. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { StreamCalls, UnaryCalls } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
 import { Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
-import { encodeParts } from '../../src/gateway/grpc/response-parts.js'
-import type { Parts } from '../../src/gateway/grpc/response-parts.js'
+import { encodeParts, type Parts } from '../../src/gateway/grpc/response-parts.js'
 import { v1PdCalls } from '../../src/gateway/keys/v1-calls.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import { regionQueries } from '../../src/gateway/pd/pd-regions.js'
-import { ErrorType } from '../../src/kvproto/generated/pdpb.js'
-import type { PDService, Region } from '../../src/kvproto/generated/pdpb.js'
-import { PdUnavailableError } from '../../src/pd/api.js'
-import type { PdClient } from '../../src/pd/api.js'
+import { ErrorType, type PDService, type Region } from '../../src/kvproto/generated/pdpb.js'
+import { PdUnavailableError, type PdClient } from '../../src/pd/api.js'
 import type { RegionRoute } from '../../src/wire/messages.js'
 import { GrpcClient } from './grpc-client.js'
 import { listen, testEnv } from './raw-grpc.js'
@@ -32,7 +28,8 @@ async function start(t: Test, v1?: V1Keys) {
     at % regions === 0 ? emptyBytes : (v1?.boundary ?? encodeBytes)(keyOf(at))
   const state = {
     routes: Array.from({ length: regions }, (_, at) => {
-      const [startKey, endKey] = [border(at), border(at + 1)]
+      const startKey = border(at)
+      const endKey = border(at + 1)
       const region = { regionId: at + 1, startKey, endKey, epoch: { confVer: 1, version: 1 }, peers }
       return { region, leader: peers[at % 3] } as unknown as RegionRoute
     }),

@@ -4,8 +4,7 @@
  * neither those calls nor the response is ignored.
  */
 import { once } from 'node:events'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { inspect } from 'node:util'
 import protobuf from 'protobufjs/light.js'
 import t from 'tap'
@@ -21,11 +20,16 @@ import { definitions } from '../../src/kvproto/generated/definitions.js'
 import { Op } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
 import { pdServices } from '../../src/gateway/pd/pd-services.js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
-import { EtcdError, putOp } from '../../src/pd/api.js'
-import type { EtcdCommand, EtcdMember, EtcdOutcome, TxnRequest } from '../../src/pd/api.js'
+import {
+  EtcdError,
+  putOp,
+  type EtcdCommand,
+  type EtcdMember,
+  type EtcdOutcome,
+  type TxnRequest,
+} from '../../src/pd/api.js'
 import { EtcdState } from '../../src/pd/core/etcd/etcd-state.js'
 import { checkTxn } from '../../src/pd/core/etcd/request-checks.js'
 import type { RpcChannel, RpcHandlers } from '../../src/transport/api.js'
@@ -220,7 +224,8 @@ const storeWith = (v1Keys: V1Keys | undefined): Promise<string> =>
       destroyRange: (...range) => Promise.resolve(void calls.push(range)),
     }),
   )
-const [storeV2, storeV1] = [await storeWith(undefined), await storeWith(new V1Keys('1'))]
+const storeV2 = await storeWith(undefined)
+const storeV1 = await storeWith(new V1Keys('1'))
 const pd = await listen(
   pdServices({
     env,
@@ -395,7 +400,8 @@ const servicesOf = (namespace: protobuf.NamespaceBase): readonly protobuf.Servic
 t.test(
   'a request field has an effect or is listed as harmless, and a harmless one has none in any request',
   async t => {
-    const [all, effective] = [new Set<string>(), new Set<string>()]
+    const all = new Set<string>()
+    const effective = new Set<string>()
     for (const { fullName, methodsArray } of servicesOf(root)) {
       const service = fullName.slice(1)
       for (const { name, resolvedRequestType } of methodsArray) {

@@ -13,11 +13,13 @@ t.test('one response at a time may exceed the shared memory, and leaves that to 
     budget.open({ remote: name }, () => {
       closed.push(name)
     })
-  const [first, second] = [open('first'), open('second')]
+  const first = open('first')
+  const second = open('second')
   const claim = first.claim()
   t.ok([20, 40, 400].every(size => claim.reach(size * mib)))
   t.equal(budget.heldBytes, 0)
-  const [own, other] = [first.claim(), second.claim()]
+  const own = first.claim()
+  const other = second.claim()
   t.same([own.reach(10 * mib), other.reach(400 * mib), other.reach(60 * mib)], [true, false, true])
   for (const each of [own, claim]) each.end()
   first.onSent(400 * mib)

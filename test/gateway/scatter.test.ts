@@ -5,8 +5,7 @@ import { scatterCalls } from '../../src/gateway/pd/pd-scatter.js'
 import type { ScatterRegionRequest } from '../../src/kvproto/generated/pdpb.js'
 import { scatterName } from '../../src/wire/schedule-messages.js'
 import { http } from '../http/pd-api/kit.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { play, type Cluster } from '../pd/cluster-kit.js'
 import { withDefaults } from './messages.js'
 
 const caller = { remote: 'test', arrivedAtMs: 0, bytes: 0 }

@@ -2,12 +2,10 @@
 import t from 'tap'
 import { storeId } from '../../src/common/ids.js'
 import { err } from '../../src/common/result.js'
-import { Identity, roles } from '../../src/common/roles.js'
-import type { Role } from '../../src/common/roles.js'
+import { Identity, roles, type Role } from '../../src/common/roles.js'
 import type { MessageReceiver, MessageStream } from '../../src/gateway/grpc/call.js'
 import { MethodTable } from '../../src/gateway/grpc/method-table.js'
-import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
-import type { V1Api } from '../../src/gateway/keys/v1-keys.js'
+import { V1Keys, type V1Api } from '../../src/gateway/keys/v1-keys.js'
 import { StoreCalls } from '../../src/gateway/kv/store-calls.js'
 import { addTikvService } from '../../src/gateway/kv/tikv-service.js'
 import { batchedCommands } from '../../src/gateway/methods.js'
@@ -38,7 +36,9 @@ function commandsWith(apiVersion: number, rawKey: Buffer, key: Buffer) {
 }
 type Cmd = keyof ReturnType<typeof commandsWith>
 
-const [rawKey, txnKey, plainKey] = [Buffer.from('r\0\0\0k'), Buffer.from('x\0\0\0k'), Buffer.from('key')]
+const rawKey = Buffer.from('r\0\0\0k')
+const txnKey = Buffer.from('x\0\0\0k')
+const plainKey = Buffer.from('key')
 const contexts = [
   { clusterId: 6n },
   { peer: { id: 8n, storeId: 2n } },
@@ -72,7 +72,8 @@ const fields = [
 
 /** A store that rejects whatever reaches it. @returns a function that sends one command in a batch */
 function startStore(api: V1Api | undefined) {
-  let [reached, denials] = [0, 0]
+  let reached = 0
+  let denials = 0
   const handler = (_request: unknown, respond: (result: never) => void): (() => void) => {
     reached++
     respond(err({ kind: 'StaleCommand' }) as never)
@@ -148,11 +149,13 @@ for (const api of [undefined, '1', '1ttl'] as const) {
       ),
     ]
     const differences: unknown[] = []
-    let [fast, refused] = [0, 0]
+    let fast = 0
+    let refused = 0
     for (const { cmd, request, role = 'admin' } of cases as { cmd: Cmd; request: object; role?: Role }[]) {
       const command = encode(cmd, request)
       if (isFast(forGeneralPath(command), api)) t.fail(`${cmd} took the fast path despite an unknown field`)
-      const [actual, expected] = [await send(command, role), await send(forGeneralPath(command), role)]
+      const actual = await send(command, role)
+      const expected = await send(forGeneralPath(command), role)
       if (text(actual) !== text(expected)) differences.push({ cmd, request, role, actual, expected })
       if (isFast(command, api, env, new Identity('app', role, () => {}))) fast++
       if (expected.reached === 0) refused++

@@ -7,8 +7,7 @@ import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { isTxnValueKey } from '../../src/common/keys/row-kinds.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Engine } from '../../src/engine/api.js'
+import { Cf, type Engine } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { crc64 } from '../../src/common/encoding/crc64.js'
@@ -80,7 +79,8 @@ const namesOf = (prefix: string, count: number): string[] =>
 
 /** @returns the function that commits */
 async function prewrite(names: readonly string[]): Promise<() => Promise<void>> {
-  const [keys, startVersion] = [names.map(bytes), await timestamp()]
+  const keys = names.map(bytes)
+  const startVersion = await timestamp()
   const mutations = keys.map((key, at) => ({ op: 0, key, value: longValue(at) }))
   const { regionError, errors } = await tikv.call('KvPrewrite', {
     context,

@@ -20,7 +20,8 @@ t.teardown(() => {
 })
 const { tikv, timestamp } = endpoint
 const context = await endpoint.contextOf(key(''))
-const [Put, hour] = [0, 3_600_000n << 18n]
+const Put = 0
+const hour = 3_600_000n << 18n
 
 interface Kind {
   readonly useAsyncCommit?: boolean

@@ -2,8 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
@@ -27,7 +26,8 @@ async function writeSst(name: string, values: readonly Uint8Array[]): Promise<nu
   const path = mkdtempSync(join(folder, 'writer-'))
   const engine = openRocksEngine({ path })
   engine.ingestFiles.list()
-  const [writer, batch] = [engine.ingestFiles.create(), new BatchWriter()]
+  const writer = engine.ingestFiles.create()
+  const batch = new BatchWriter()
   for (const [at, value] of values.entries()) batch.put(Cf.Default, Buffer.from(`z${name}${1_000 + at}`), value)
   writer.add(batch.finish(), () => {})
   await new Promise(resolve => {
@@ -77,7 +77,8 @@ async function importer(t: Test, storeConfig: Record<string, string>) {
     ingest: (sst: { readonly uuid: Uint8Array }) => imports.call('MultiIngest', { context, ssts: [sst] }),
     get: async (key: string) => (await kv.call('RawGet', { context, key: Buffer.from(key) })).value,
     scan: async (prefix: string) => {
-      const [startKey, endKey] = [Buffer.from(prefix), Buffer.from(`${prefix}~`)]
+      const startKey = Buffer.from(prefix)
+      const endKey = Buffer.from(`${prefix}~`)
       return (await kv.call('RawScan', { context, startKey, endKey, limit: 1_000, keyOnly: true })).kvs.length
     },
   }

@@ -7,8 +7,7 @@ import type { ChangeDataEvent } from '../../src/kvproto/generated/cdcpb.js'
 import { ConflictReason, Op } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { BatchCommandsRequest, BatchCommandsResponse } from '../../src/kvproto/generated/tikvpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { expiryAt, roundedDown } from '../../src/rawkv/codec.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
@@ -46,7 +45,8 @@ for (const api of [1, 2] as const) {
     const tagged = (tag: string): object => ({ context: { ...context, resourceGroupTag: Buffer.from(tag) } })
 
     await t.test('lock waits are listed, and a deadlock carries the hash of the key that the victim holds', async t => {
-      const [first, second] = [await grpc.timestamp(), await grpc.timestamp()]
+      const first = await grpc.timestamp()
+      const second = await grpc.timestamp()
       await Promise.all([lock(['a'], first), lock(['b'], second)])
       const waiting = until(async () => (await lock(['b'], first, tagged('first'))).errors.length === 0)
       let entries: unknown[] = []
@@ -90,7 +90,8 @@ for (const api of [1, 2] as const) {
         const name = `w${wakeUpMode}`
         // Repeated if the wait times out, or ends, before it is seen.
         await until(async () => {
-          const [holder, waiter] = [await grpc.timestamp(), await grpc.timestamp()]
+          const holder = await grpc.timestamp()
+          const waiter = await grpc.timestamp()
           const release = (ts: bigint) =>
             tikv.call('KVPessimisticRollback', { context, keys: [key(name)], startVersion: ts, forUpdateTs: ts })
           await lock([name], holder)
@@ -123,7 +124,8 @@ for (const api of [1, 2] as const) {
 
     await t.test('MvccGetByStartTs finds the first key of a transaction, behind pages of other versions', async t => {
       const write = async (names: readonly string[], isCommitted: boolean): Promise<bigint> => {
-        const [startVersion, keys] = [await grpc.timestamp(), names.map(key)]
+        const startVersion = await grpc.timestamp()
+        const keys = names.map(key)
         await tikv.call('KvPrewrite', {
           context,
           startVersion,
@@ -138,7 +140,8 @@ for (const api of [1, 2] as const) {
         Array.from({ length: 1_100 }, (_, at) => `start/a${at}`),
         true,
       )
-      const [committed, locked] = [await write(['start/c', 'start/b'], true), await write(['start/d'], false)]
+      const committed = await write(['start/c', 'start/b'], true)
+      const locked = await write(['start/d'], false)
       const find = (startTs: bigint, more = {}) =>
         tikv.call('MvccGetByStartTs', { context: { ...context, ...more }, startTs })
       t.match(await find(committed), {
@@ -183,7 +186,8 @@ for (const api of [1, 2] as const) {
       })
 
     await t.test('reads and writes report execution details', async t => {
-      const [startVersion, keys] = [await grpc.timestamp(), [key('d1'), key('d2')]]
+      const startVersion = await grpc.timestamp()
+      const keys = [key('d1'), key('d2')]
       const mutations = keys.map(one => ({ key: one, value: one }))
       const prewrite = await tikv.call('KvPrewrite', { context, mutations, primaryLock: keys[0]!, startVersion })
       const version = await grpc.timestamp()

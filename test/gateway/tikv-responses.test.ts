@@ -1,9 +1,7 @@
 /** Responses have TiKV's shape and content, in clusters of both API versions. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { limits } from '../../src/common/flow/limits.js'
-import { Op } from '../../src/kvproto/generated/kvrpcpb.js'
-import type { KvPair } from '../../src/kvproto/generated/kvrpcpb.js'
+import { Op, type KvPair } from '../../src/kvproto/generated/kvrpcpb.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { GrpcCluster } from './grpc-cluster.js'
@@ -21,10 +19,8 @@ for (const api of [1, 2] as const) {
     const grpc = await GrpcCluster.start(api)
     t.teardown(() => grpc.close())
     const { tikv, pd, nameOf, timestamp } = grpc
-    const [raw, txn] = [
-      (name: string): Buffer => grpc.key('raw', name),
-      (name: string): Buffer => grpc.key('txn', name),
-    ]
+    const raw = (name: string): Buffer => grpc.key('raw', name)
+    const txn = (name: string): Buffer => grpc.key('txn', name)
     const context = await grpc.contextOf('txn', txn('a'))
     const describe = (pairs: readonly KvPair[]): string =>
       pairs.map(({ key, error }) => (error?.locked ? `${nameOf(error.locked.key)}:locked` : nameOf(key))).join(' ')
@@ -92,7 +88,8 @@ for (const api of [1, 2] as const) {
     })
 
     t.test('need_commit_ts', async t => {
-      const [first, second] = [await commit(await prewrite('c1'), 'c1'), await commit(await prewrite('c3'), 'c3')]
+      const first = await commit(await prewrite('c1'), 'c1')
+      const second = await commit(await prewrite('c3'), 'c3')
       await prewrite('c2')
       for (const needCommitTs of [true, false]) {
         const request = { context, version: await timestamp(), needCommitTs }
@@ -139,7 +136,8 @@ for (const api of [1, 2] as const) {
 
     t.test('of two mutations of one key the last is written, in every commit mode', async t => {
       for (const mode of [{}, { useAsyncCommit: true }, { tryOnePc: true }]) {
-        const [key, startVersion] = [txn('f'), await timestamp()]
+        const key = txn('f')
+        const startVersion = await timestamp()
         const last = Buffer.from(String(startVersion))
         const mutations = [
           { key, value: Buffer.alloc(3_000) },
@@ -262,7 +260,8 @@ for (const api of [1, 2] as const) {
 
     if (api === 2) {
       t.test('an open-ended range delete stays in its keyspace', async t => {
-        const [key, startVersion] = [Buffer.from('x\0\0\x01a'), await timestamp()]
+        const key = Buffer.from('x\0\0\x01a')
+        const startVersion = await timestamp()
         await tikv.call('KvPrewrite', {
           context,
           mutations: [{ key, value }],
@@ -326,7 +325,8 @@ for (const api of [1, 2] as const) {
     t.test('the empty key is in the first region, whatever lies before the keys of API V1', async t => {
       await pd.call('SplitRegions', { splitKeys: [none] })
       const first = await waitFor('the first region', patienceMs, async () => {
-        const [scanned, found] = [await pd.call('ScanRegions', {}), await pd.call('GetRegion', {})]
+        const scanned = await pd.call('ScanRegions', {})
+        const found = await pd.call('GetRegion', {})
         return scanned.regions.length === 7 ? { scanned: scanned.regions[0]!.region, found: found.region } : undefined
       })
       t.ok(first.found)

@@ -33,7 +33,8 @@ void t.test('requests', t => {
 void t.test('responses', t => {
   for (const clusterId of clusterIds) {
     for (const logical of [0, 2 ** 18 - 1]) {
-      const [count, physicalMs] = [2 ** 18, 2 ** 46 - 1]
+      const count = 2 ** 18
+      const physicalMs = 2 ** 46 - 1
       const timestamp = { physical: BigInt(physicalMs), logical: BigInt(logical) }
       const expected = responses.decode(responses.encode({ header: { clusterId }, count, timestamp }))
       const { header, ...found } = responses.decode(tsoResponse(clusterId, count, { physicalMs, logical }))

@@ -11,7 +11,8 @@ import { TestEnv } from '../world.js'
 function open() {
   const seen = { batches: [] as number[], responses: [] as number[][], ends: [] as unknown[], isPaused: false }
   const rounds: (() => void)[] = []
-  let [receiver, logical] = [undefined as MessageReceiver | undefined, 0]
+  let receiver = undefined as MessageReceiver | undefined
+  let logical = 0
   const call: Partial<MessageStream> = {
     receive: one => {
       receiver = one

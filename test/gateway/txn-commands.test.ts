@@ -6,8 +6,7 @@ import { err, ok } from '../../src/common/result.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { V1Keys } from '../../src/gateway/keys/v1-keys.js'
 import type { BatchCommandsResponse, BatchedRequest } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { FastReader, unusual } from '../../src/gateway/kv/fast-reader.js'
 import { TxnRequest } from '../../src/gateway/kv/txn-requests.js'
 import { storeServices } from '../../src/gateway/kv/store-services.js'
@@ -193,10 +192,8 @@ for (const api of [undefined, '1'] as const) {
       if (general.length === 1 && received.length === 1) ranOnce++
       if (text(received) !== text(general)) differences.push(`${cmd} sent ${text(received)}, not ${text(general)}`)
       if (isFast(codecOf<BatchedRequest>('tikvpb.BatchedRequest').encode({ [cmd]: request }), api)) fast.push(cmd)
-      const [actual, expected] = [
-        text(fieldsOf(response![cmd])),
-        text(fieldsOf(unary && method.response.decode(unary))),
-      ]
+      const actual = text(fieldsOf(response![cmd]))
+      const expected = text(fieldsOf(unary && method.response.decode(unary)))
       if (actual !== expected) differences.push(`${cmd} ${text(request)} responded ${actual}, not ${expected}`)
     }
     t.same(differences.slice(0, 2), [])

@@ -1,14 +1,12 @@
 /** Clusters of API version 1 as TiKV's clients see them: bare raw keys and boundaries, transactional keys without a prefix. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { crc64 } from '../../src/common/encoding/crc64.js'
 import type { KeyspaceService } from '../../src/kvproto/generated/keyspacepb.js'
 import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { PDService, TsoResponse } from '../../src/kvproto/generated/pdpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -157,7 +155,8 @@ t.test('transactional keys have no prefix, and their boundaries are memcomparabl
   )
   await tikv.call('SplitRegion', { context, splitKeys: [bytes('m')] })
   await endpoints.pd.call('SplitRegions', { splitKeys: [encodeBytes(bytes('c'))] })
-  const [m, c] = [textOf(encodeBytes(bytes('m'))), textOf(encodeBytes(bytes('c')))]
+  const m = textOf(encodeBytes(bytes('m')))
+  const c = textOf(encodeBytes(bytes('c')))
   t.equal(await boundaries(endpoints, textOf), `-${c} ${c}-${m} ${m}-`)
 })
 

@@ -1,10 +1,8 @@
 /** The decision whether a process can stop, against modelled responses. cli/ctl/can-stop.test.ts has a running cluster. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { Connection } from '../../src/client/connect/connection.js'
 import { paced } from '../../src/health/can-stop-page.js'
-import { obstaclesToMaintenance, obstaclesToStop } from '../../src/health/can-stop.js'
-import type { StopTarget } from '../../src/health/can-stop.js'
+import { obstaclesToMaintenance, obstaclesToStop, type StopTarget } from '../../src/health/can-stop.js'
 import { suspectsMax } from '../../src/health/catch-up.js'
 import { regionsMax } from '../../src/health/lagging-replicas.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
@@ -133,7 +131,8 @@ async function expectAll(t: Test, cases: readonly (readonly [string, Case, strin
 }
 
 t.test('what PD does not know yet', async t => {
-  const [leader, noQuorum] = [{ behind: [3], target: { store: 2 } }, 'PD would lose its quorum']
+  const leader = { behind: [3], target: { store: 2 } }
+  const noQuorum = 'PD would lose its quorum'
   await expectAll(t, [
     ['a busy region', {}, ''],
     ['a voter is catching up', { behind: [3] }, lagsOn(3)],
@@ -180,7 +179,8 @@ t.test('what PD does not know yet', async t => {
 
 t.test('maintenance minds a fault only where a quorum needs the store', async t => {
   const lost = (kind: string): string => `regions 7 would lose their quorum: ${kind}`
-  const [full, stalled] = ['store-disk-full', 'region-cannot-apply']
+  const full = 'store-disk-full'
+  const stalled = 'region-cannot-apply'
   const elsewhere: [string, Case][] = [
     [full, problem(full, 5)],
     [full, { ...problem(full, 5), roles: 'vvvvv', target: { store: 1 } }],

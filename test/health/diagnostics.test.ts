@@ -3,17 +3,17 @@ import { mkdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { LogLevel, ServerInfoType } from '../../src/kvproto/generated/diagnosticspb.js'
-import type {
-  DiagnosticsService,
-  LogMessage,
-  SearchLogRequest,
-  SearchLogResponse,
+import {
+  LogLevel,
+  ServerInfoType,
+  type DiagnosticsService,
+  type LogMessage,
+  type SearchLogRequest,
+  type SearchLogResponse,
 } from '../../src/kvproto/generated/diagnosticspb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../src/gateway/grpc/grpc-server.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { addDiagnostics } from '../../src/health/diagnostics/service.js'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'

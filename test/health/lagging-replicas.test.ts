@@ -39,7 +39,8 @@ async function check({
   const respond = (storeId: number, { regionIds, suspectsMax }: Requests['ListPeers']): unknown => {
     if (storeId === silent) return { answered: false, failure: { kind: 'Timeout', reason: 'timed out' } }
     const isFiltered = (regionIds ?? suspectsMax) !== undefined
-    const [all, wanted] = [replicasOf(storeId), regionIds && new Set(regionIds)]
+    const all = replicasOf(storeId)
+    const wanted = regionIds && new Set(regionIds)
     const others = isFiltered && suspectsMax !== undefined && storeId === 2 ? all.slice(replicas - busy) : []
     const peers = [
       ...others,

@@ -1,7 +1,6 @@
 /** Probes and scrapes get through, whatever other clients do with the port. */
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import t from 'tap'
 import { HttpConnections } from '../../src/http/http-connections.js'
 import { StatusServer } from '../../src/http/status-http.js'

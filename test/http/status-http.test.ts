@@ -1,13 +1,17 @@
 import dns from 'node:dns'
 import { request } from 'node:http'
 import { connect } from 'node:net'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { shareOf } from '../../src/common/flow/quota.js'
 import { trustOf } from '../../src/http/http-trust.js'
 import { NodeMetrics } from '../../src/metrics/metrics.js'
-import { bodyBytesMax, pagesOpenMax, StatusServer } from '../../src/http/status-http.js'
-import type { ReadyCheck, StatusPages } from '../../src/http/status-http.js'
+import {
+  bodyBytesMax,
+  pagesOpenMax,
+  StatusServer,
+  type ReadyCheck,
+  type StatusPages,
+} from '../../src/http/status-http.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 interface Answer {

@@ -1,6 +1,5 @@
 import t from 'tap'
-import { storePages } from '../../src/http/store-pages.js'
-import type { StorePageSource } from '../../src/http/store-pages.js'
+import { storePages, type StorePageSource } from '../../src/http/store-pages.js'
 import type { ReadyCheck } from '../../src/http/status-http.js'
 import { TestEnv } from '../world.js'
 

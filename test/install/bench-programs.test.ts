@@ -7,7 +7,9 @@ import { programFiles } from '#scripts/package/debian-contents.mjs'
 import { runNode, temporaryFolder, writeFiles } from './kit.js'
 
 t.test('the Go loads are built from packaged sources, into the cache', async t => {
-  const [installed, cache, commands] = [temporaryFolder(t), temporaryFolder(t), temporaryFolder(t)]
+  const installed = temporaryFolder(t)
+  const cache = temporaryFolder(t)
+  const commands = temporaryFolder(t)
   const ofNpm = (manifest as unknown as { files: readonly string[] }).files
   const isPacked = (path: string): boolean =>
     [ofNpm, programFiles()].every(list => list.some(entry => `${path}/`.startsWith(`${entry}/`)))

@@ -4,8 +4,7 @@ import { appendFileSync, chmodSync, mkdirSync, readFileSync, readdirSync, writeF
 import { basename, dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { commandFolder, installedPackage, libraryHeaders, runNode, temporaryFolder, writeFiles } from './kit.js'
 
 function setUp(t: Test): {
@@ -77,10 +76,8 @@ t.test('a read-only package compiles into the first cache folder that only its u
   blockBuildFolder(folder)
   const cacheWith = (more: NodeJS.ProcessEnv): string =>
     dirname(runNode(call('addonPath'), { ...env, ...more }).stdout.trim())
-  const [homeCache, temporaryCache] = [
-    join(env.HOME, '.cache/karst'),
-    join(env.TMPDIR, `karst-cache-${process.getuid?.()}`),
-  ]
+  const homeCache = join(env.HOME, '.cache/karst')
+  const temporaryCache = join(env.TMPDIR, `karst-cache-${process.getuid?.()}`)
   t.equal(cacheWith({}), homeCache)
   t.equal(cacheWith({ KARST_CACHE_DIR: join(env.HOME, 'chosen') }), join(env.HOME, 'chosen'))
   t.equal(cacheWith({ HOME: '/dev/null' }), temporaryCache, 'an account without a home')

@@ -46,7 +46,8 @@ t.test('a binary may need only glibc and the other binaries, and search only bes
     execFileSync('cc', ['-shared', '-fPIC', '-o', name, 'a.c', '-Wl,--no-as-needed', '-L.', ...flags], { cwd })
     return join(cwd, name)
   }
-  const [base, user] = [link('libbase.so'), link('user.so', '-lbase', '-Wl,-rpath,$ORIGIN')]
+  const base = link('libbase.so')
+  const user = link('user.so', '-lbase', '-Wl,-rpath,$ORIGIN')
   t.equal(oldestGlibc([base, user]), '2.25', 'the version that added getrandom')
   t.doesNotThrow(() => checkSelfContained([base, user]))
   t.throws(() => checkSelfContained([user]), /user\.so needs libbase\.so/)

@@ -4,14 +4,18 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { manifest, packageRoot } from '#package'
 import { endMarked } from '#scripts/qualify/processes.mjs'
-import { currentResults, resultsFile, resultsPage, tableOf, withTable } from '#scripts/qualify/results.mjs'
-import type { Results } from '#scripts/qualify/results.mjs'
-import { dataFolder, rows } from '#scripts/qualify/rows.mjs'
-import type { Row } from '#scripts/qualify/rows.mjs'
+import {
+  currentResults,
+  resultsFile,
+  resultsPage,
+  tableOf,
+  withTable,
+  type Results,
+} from '#scripts/qualify/results.mjs'
+import { dataFolder, rows, type Row } from '#scripts/qualify/rows.mjs'
 import { markOf } from '#scripts/qualify/run-row.mjs'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { exists, read } from '../docs/markdown.js'

@@ -5,7 +5,8 @@ import t from 'tap'
 import { recordedCosts, tierOf, tierRules } from '#scripts/testing/tiers.mjs'
 import { read, root } from '../docs/markdown.js'
 
-const [rules, costs] = [tierRules(), recordedCosts()]
+const rules = tierRules()
+const costs = recordedCosts()
 const names = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
   .filter(path => path.endsWith('.test.ts'))
   .map(path => path.slice(0, -'.test.ts'.length))

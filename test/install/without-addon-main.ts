@@ -1,7 +1,6 @@
 /** Uses each feature of a cluster in memory, and prints the results as JSON. without-addon.test.ts runs it without the addon. */
 import { Client, credentials } from '@grpc/grpc-js'
-import { count, openTable, startCluster } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
+import { count, openTable, startCluster, type KarstClient } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
 const textOf = (bytes: Uint8Array | undefined): string | null => (bytes ? new TextDecoder().decode(bytes) : null)
@@ -86,7 +85,8 @@ const cluster = await startCluster({
   log: (_node, level, event) => void (level === 'error' && errors.push(event)),
 })
 const client = cluster.client({ timeoutMs: patienceMs })
-const [pd, store] = [cluster.pdAddresses[0]!, cluster.stores[1]!]
+const pd = cluster.pdAddresses[0]!
+const store = cluster.stores[1]!
 const results = {
   onDisk,
   grpc: [await grpcFailure(pd), await grpcFailure(store.standardGrpcAddress)],

@@ -1,8 +1,7 @@
 /** A cluster whose PD folders were copied uploads nothing until the operator confirms it. */
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { homePrefix } from '../../src/logbackup/pd/homes.js'
 import { ContinuousLayout } from '../../src/logbackup/store/log-layouts.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -12,8 +11,7 @@ import { onCluster } from '../backup/kit.js'
 import { folder, karst, karstUntil } from '../cli/kit.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { folder as logFolder } from './kit.js'
-import type { SimLog } from './kit.js'
+import { folder as logFolder, type SimLog } from './kit.js'
 import { backupmeta, put, startBrTask, withMounts } from './mounts.js'
 
 useSteadyClock()
@@ -125,7 +123,9 @@ async function running(
 
 await t.test("a clone without a log adds no backup to its original's location", async t => {
   const root = folder(t)
-  const [original, copy, location] = [join(root, 'original'), join(root, 'copy'), join(root, 'location')]
+  const original = join(root, 'original')
+  const copy = join(root, 'copy')
+  const location = join(root, 'location')
   await running(original, async backup => void t.match(await backup('create', location), { code: 0 }))
   cpSync(original, copy, { recursive: true })
   const files = readdirSync(location, { recursive: true })
@@ -145,7 +145,9 @@ await t.test("a clone without a log adds no backup to its original's location", 
 
 await t.test('the commands, on real folders', async t => {
   const root = folder(t)
-  const [original, copy, location] = [join(root, 'original'), join(root, 'copy'), join(root, 'location')]
+  const original = join(root, 'original')
+  const copy = join(root, 'copy')
+  const location = join(root, 'location')
   await running(original, async backup => void t.match(await backup('create', location, '--continuous'), { code: 0 }))
   await running(original, async backup => void t.match(await backup('status'), { code: 0 }, 'a restart'))
   cpSync(original, copy, { recursive: true })
@@ -165,7 +167,9 @@ await t.test('the commands, on real folders', async t => {
 
 await t.test('of two images of one machine, the second to start adds no file to the log', async t => {
   const root = folder(t)
-  const [machine, image, location] = [join(root, 'machine'), join(root, 'image'), join(root, 'location')]
+  const machine = join(root, 'machine')
+  const image = join(root, 'image')
+  const location = join(root, 'location')
   const create = ['create', location, '--continuous']
   await running(machine, async backup => void t.match(await backup(...create), { code: 0 }))
   cpSync(machine, image, { recursive: true })

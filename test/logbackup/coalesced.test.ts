@@ -7,8 +7,7 @@ import { destructionsAfter, ingestsIn, isDestruction, lastIngestTs } from '../..
 import { Scheduler } from '../../src/txn/scheduler.js'
 import { rounds } from '../long.js'
 import { engineKey, refusalOf } from '../pd/cluster-kit.js'
-import { scenario } from '../txn/watch/importer.js'
-import type { Importer } from '../txn/watch/importer.js'
+import { scenario, type Importer } from '../txn/watch/importer.js'
 import { SimLog } from './kit.js'
 
 const rangeOf = (name: string) => ({ start: engineKey(name, 'x'), end: engineKey(`${name}~`, 'x') })
@@ -51,7 +50,8 @@ async function destroy(one: Importer, name: string, loggedTs: Ts): Promise<boole
 
 /** Destroys those rows that it can. @returns the rows that were left after each destruction */
 async function destroyEach(one: Importer, names: readonly string[], loggedTs: Ts): Promise<Map<Ts, string[]>> {
-  const [left, points] = [new Set(names.toSorted()), new Map<Ts, string[]>()]
+  const left = new Set(names.toSorted())
+  const points = new Map<Ts, string[]>()
   for (const name of names)
     if ((await destroy(one, name, loggedTs)) && left.delete(name)) points.set(await one.now(), [...left])
   return points

@@ -2,18 +2,15 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { join } from 'node:path'
 import t from 'tap'
 import { listBackups } from '../../src/backup/catalog.js'
-import { createBackup } from '../../src/backup/create.js'
-import type { Created, CreateOptions } from '../../src/backup/create.js'
+import { createBackup, type Created, type CreateOptions } from '../../src/backup/create.js'
 import { readLogs } from '../../src/backup/points/intervals.js'
 import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { physicalOf, type Ts } from '../../src/common/ids.js'
 import { logCodec } from '../../src/engine/log-codec.js'
 import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
 import type { LogBackupService, SubscribeFlushEventResponse } from '../../src/kvproto/generated/logbackup.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { announceRecovery } from '../../src/logbackup/announce-recovery.js'
 import { decodeCheckpoint, encodeCheckpoint, numberedPath } from '../../src/logbackup/format/continuous.js'
 import { startCluster } from '../../src/server/cluster.js'
@@ -38,7 +35,8 @@ const cluster = await startCluster({
   pdConfig: { 'grpc-addr': '127.0.0.1:0' },
   storeConfig: { 'backup.allowed-locations': [allowed], 'raftstore.pd-store-heartbeat-tick-interval': '200ms' },
 })
-const [etcd, extra] = [new EtcdClient(cluster.pdAddresses[0]!), new EtcdClient(cluster.pdGrpcAddresses[0]!)]
+const etcd = new EtcdClient(cluster.pdAddresses[0]!)
+const extra = new EtcdClient(cluster.pdGrpcAddresses[0]!)
 const service = new GrpcClient<LogBackupService>(cluster.stores[0]!.standardGrpcAddress, 'logbackup.LogBackup')
 t.teardown(() => {
   for (const one of [etcd, extra, service]) one.close()
@@ -261,7 +259,8 @@ await t.test("the store reports its flushes to TiDB's advancer", async t => {
     [[0, 0, true]],
   )
   const { regionId, epoch } = (await client.pd.getRegion(new Uint8Array()))!.region
-  const [id, epochVersion] = [BigInt(regionId), BigInt(epoch.version)]
+  const id = BigInt(regionId)
+  const epochVersion = BigInt(epoch.version)
   const regions = [
     { id, epochVersion },
     { id, epochVersion: epochVersion + 1n },

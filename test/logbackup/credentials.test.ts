@@ -8,21 +8,20 @@ import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js
 import type { GetResponse, RawBatchPutResponse } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { GetRegionResponse } from '../../src/kvproto/generated/pdpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
-import { grpc, pemOf, roleKeys } from '../security/kit.js'
-import type { As } from '../security/kit.js'
+import { grpc, pemOf, roleKeys, type As } from '../security/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
 
 useSteadyClock()
 
 const ca = await new TestAuthority(folder(t)).create()
-const [node, writer] = [await ca.issue('node'), await ca.issue('writer')]
+const node = await ca.issue('node')
+const writer = await ca.issue('writer')
 const cluster = await startCluster({ stores: 1, tls: node, pdConfig: roleKeys, storeConfig: roleKeys })
 t.teardown(() => cluster.close())
 const pd = cluster.pdAddresses[0]!
@@ -73,7 +72,8 @@ await t.test("only admins read a task's credentials", async t => {
   ]
   const check = async (calls: readonly [string, object][]): Promise<void> => {
     for (const [route, request] of calls) {
-      const [asAdmin, asWriter] = [await received(node, route, request), await received(writer, route, request)]
+      const asAdmin = await received(node, route, request)
+      const asWriter = await received(writer, route, request)
       t.same([asAdmin.includes(secret), asWriter.includes(secret)], [true, false], route)
     }
   }

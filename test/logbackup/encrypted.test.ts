@@ -13,8 +13,7 @@ import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { LogBackupService } from '../../src/kvproto/generated/logbackup.js'
 import type { PDService } from '../../src/kvproto/generated/pdpb.js'
 import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { decodeMetadata } from '../../src/logbackup/format/metadata.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -41,10 +40,8 @@ const cluster = await startCluster({
   },
 })
 const store = cluster.stores[0]!
-const [etcd, pd] = [
-  new EtcdClient(cluster.pdAddresses[0]!),
-  new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD'),
-]
+const etcd = new EtcdClient(cluster.pdAddresses[0]!)
+const pd = new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD')
 const kv = new GrpcClient<TikvService>(store.standardGrpcAddress, 'tikvpb.Tikv')
 const sst = new GrpcClient<ImportSSTService>(store.standardGrpcAddress, 'import_sstpb.ImportSST')
 const service = new GrpcClient<LogBackupService>(store.standardGrpcAddress, 'logbackup.LogBackup')
@@ -106,10 +103,13 @@ interface Log {
 
 /** Runs a task for one transaction. Its value is mostly random, so compression does not hide the marker. */
 async function logged(name: string, securityConfig: Sent<brpb.StreamBackupTaskSecurityConfig>): Promise<Log> {
-  const [path, table] = [join(logs, name), newTable()]
-  const [key, value] = [rowOf(table), Buffer.concat([bytes(marker), randomBytes(2_000)])]
+  const path = join(logs, name)
+  const table = newTable()
+  const key = rowOf(table)
+  const value = Buffer.concat([bytes(marker), randomBytes(2_000)])
   await putTask(path, securityConfig)
-  const [context, startVersion] = [await contextOf(key), await tso()]
+  const context = await contextOf(key)
+  const startVersion = await tso()
   await kv.call('KvPrewrite', {
     context,
     mutations: [{ key, value }],
@@ -142,21 +142,17 @@ async function logged(name: string, securityConfig: Sent<brpb.StreamBackupTaskSe
 /** Restores the log into a new table. @returns the value of its row */
 async function applied({ path, table, metas }: Log, more: Sent<ApplyRequest>): Promise<Buffer> {
   const into = newTable()
-  const [context, rewriteRules] = [
-    await contextOf(into),
-    metas.map(() => ({ oldKeyPrefix: prefixOf(table), newKeyPrefix: prefixOf(into) })),
-  ]
+  const context = await contextOf(into)
+  const rewriteRules = metas.map(() => ({ oldKeyPrefix: prefixOf(table), newKeyPrefix: prefixOf(into) }))
   await sst.call('Apply', { context, storageBackend: { local: { path } }, metas, rewriteRules, ...more })
   return Buffer.from((await kv.call('KvGet', { context, key: rowOf(into), version: await tso() })).value)
 }
 
 const cipherInfo = { cipherType: 2, cipherKey: randomBytes(16) }
-const [inFile, otherFile, inKms, otherKms] = [
-  fileKey('first.key'),
-  fileKey('other.key'),
-  await kmsKey(),
-  await kmsKey(),
-]
+const inFile = fileKey('first.key')
+const otherFile = fileKey('other.key')
+const inKms = await kmsKey()
+const otherKms = await kmsKey()
 const plain = await logged('plain', {})
 const withDataKey = await logged('data-key', { plaintextDataKey: cipherInfo })
 const withFile = await logged('file', { masterKeyConfig: { encryptionType: 4, masterKeys: [inFile, otherFile] } })

@@ -11,10 +11,15 @@ import {
   filesToReplay,
   nextMetaFile,
   prunableFiles,
+  type MetaFile,
 } from '../../src/logbackup/format/continuous.js'
-import type { MetaFile } from '../../src/logbackup/format/continuous.js'
-import { changesOf, decodeCommitRecord, entriesOf, PartWriter } from '../../src/logbackup/format/entries.js'
-import type { LoggedChange } from '../../src/logbackup/format/entries.js'
+import {
+  changesOf,
+  decodeCommitRecord,
+  entriesOf,
+  PartWriter,
+  type LoggedChange,
+} from '../../src/logbackup/format/entries.js'
 import { LogFileWriter } from '../../src/logbackup/format/log-file.js'
 import { decodeMetadata, encodeMetadata, openPart, readChanges } from '../../src/logbackup/format/metadata.js'
 
@@ -89,7 +94,8 @@ function chain(storeId: number, count: number): MetaFile[] {
 }
 
 await t.test('a listing shows every missing file that a restore needs', async t => {
-  const [one, two] = [chain(1, 5), chain(2, 5)]
+  const one = chain(1, 5)
+  const two = chain(2, 5)
   const checkpoint = { clusterId: '1', fromTs: ts(1n), checkpointTs: ts(59n), heads: [one[4]!.name, two[4]!.name] }
   const orphan = nextMetaFile(one[1], one[2]!, utf8('orphan'), logCodec)
   const names = [...one, ...two, orphan].map(({ name }) => name)

@@ -1,13 +1,11 @@
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { isHistoryBroken } from '../../src/backup/history-check.js'
 import { KarstError } from '../../src/client/errors.js'
 import type { WatchOptions } from '../../src/client/txn/watch.js'
 import { gapAt, joinedGaps } from '../../src/meta/tso-gaps.js'
 import { emptyBytes, fromUtf8, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { isRecovery, noIngests, recoveredHistory, withNote } from '../../src/meta/files/ingest-history.js'
-import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, ts, type Ts } from '../../src/common/ids.js'
 import { loadPdFacts } from '../../src/datadir/pd-facts.js'
 import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
@@ -18,13 +16,11 @@ import { recordBreaks } from '../../src/pd/core/history-breaks.js'
 import { coldStartMs, TsoOracle } from '../../src/pd/core/tso.js'
 import { declareRewind } from '../../src/recovery/declare-rewind.js'
 import { rebuildFrom, surveyStores } from '../../src/recovery/pd-rebuild.js'
-import { UnsafeRecovery } from '../../src/recovery/unsafe-recovery.js'
-import type { RecoveryOptions } from '../../src/recovery/unsafe-recovery.js'
+import { UnsafeRecovery, type RecoveryOptions } from '../../src/recovery/unsafe-recovery.js'
 import type { RpcChannel } from '../../src/transport/api.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
 import type { RequestContext } from '../../src/wire/messages.js'
-import { engineKey, play } from '../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { engineKey, play, type Cluster, type Shape } from '../pd/cluster-kit.js'
 import { put as putMutation } from '../txn/stores.js'
 import { Consumer } from '../txn/stream/consumer.js'
 import { prewriteOf } from '../txn/test-client.js'
@@ -88,7 +84,8 @@ async function recover(c: Cluster, lost: readonly string[], more: Partial<Recove
 
 /** Opens a watch. @returns a function that waits until it has reached the present, and gives its keys and its error */
 function openWatch(c: Cluster, options: WatchOptions): () => Promise<string[]> {
-  const [stop, seen] = [new AbortController(), [] as string[]]
+  const stop = new AbortController()
+  const seen = [] as string[]
   const watch = c.client().watch({ ...options, signal: stop.signal })
   const following = (async (): Promise<void> => {
     try {
@@ -178,11 +175,13 @@ t.test('a primary key that is lost after it was logged does not get into a resto
   withLog(t, twoStores, async (c, log) => {
     await separate(c)
     await log.start(c)
-    const [first, second] = [await leaderOf(c, 'a'), await leaderOf(c, 'z')]
+    const first = await leaderOf(c, 'a')
+    const second = await leaderOf(c, 'z')
     // The second region cannot check the primary, so its lock stays until the primary is lost.
     c.cut('store-1', ['store-2'])
     const startTs = await c.pd.tso(1)
-    const [primary, secondary] = [putMutation('a', '1'), putMutation('z', '1')]
+    const primary = putMutation('a', '1')
+    const secondary = putMutation('z', '1')
     for (const [{ name, context }, mutation] of [
       [first, primary],
       [second, secondary],
@@ -207,7 +206,8 @@ t.test('only the feeds and watches of a recovered range fail, also after a merge
     await separate(c)
     const put = putBoth(c)
     const from = await c.pd.tso(1)
-    const [lostWatch, otherWatch] = [openWatch(c, { key: 'z', from }), openWatch(c, { key: 'a', from })]
+    const lostWatch = openWatch(c, { key: 'z', from })
+    const otherWatch = openWatch(c, { key: 'a', from })
     await put(1)
     await c.sleep(2_000)
     c.kill('store-2')
@@ -282,7 +282,8 @@ t.test('a position from a time when the whole cluster was down is refused, and n
     const open = openWatch(c, { key: 'a', from })
     /** @returns a timestamp that the cluster would have issued meanwhile */
     const outage = async (stores: readonly string[]): Promise<Ts> => {
-      const [members, lastMs] = [[...c.members.keys()], physicalOf(await c.pd.tso(1))]
+      const members = [...c.members.keys()]
+      const lastMs = physicalOf(await c.pd.tso(1))
       for (const name of [...members, ...stores]) c.kill(name)
       await c.sleep(20_000)
       for (const name of members) await c.startMember(name)
@@ -315,7 +316,8 @@ t.test('a position from a time when the whole cluster was down is refused, and n
 t.test('a declared rewind fails every feed and watch from before it, and the log goes on', t =>
   withLog(t, { members: 3 }, async (c, log) => {
     await log.start(c)
-    const [put, from] = [putBoth(c), await c.pd.tso(1)]
+    const put = putBoth(c)
+    const from = await c.pd.tso(1)
     await put(1)
     const { name } = await leaderOf(c, 'a')
     const open = new Consumer(c.txns.get(name)!.changes).subscribe(c.stores.get(name)!.regionAt(txnKey('a'))!, from)
@@ -337,7 +339,8 @@ t.test('a declared rewind fails every feed and watch from before it, and the log
       t.same([await isHistoryBroken(c.pd, from), await isHistoryBroken(c.pd, first)], [true, false])
     }
     await check()
-    const [members, stores] = [[...c.members.keys()], [...c.stores.keys()]]
+    const members = [...c.members.keys()]
+    const stores = [...c.stores.keys()]
     for (const node of [...members, ...stores]) c.kill(node)
     for (const member of members) await c.startMember(member)
     await Promise.all(stores.map(store => c.startStore(store)))
@@ -481,7 +484,8 @@ for (const how of ['stop', 'kill'] as const) {
       await log.start(c)
       for (const downMs of [0, 120_000]) {
         await putBoth(c)(downMs)
-        const [last, stores] = [await c.pd.tso(1), [...c.stores.keys()]]
+        const last = await c.pd.tso(1)
+        const stores = [...c.stores.keys()]
         for (const name of ['pd-1', ...stores]) await (how === 'stop' ? c.stop(name) : Promise.resolve(c.kill(name)))
         await c.sleep(downMs)
         await c.startMember('pd-1')
@@ -504,7 +508,8 @@ for (const how of ['stop', 'kill'] as const) {
 t.test('a recovery that is run again after an interruption also ends a log that was started in between', t =>
   withLog(t, {}, async (c, log) => {
     await log.start(c)
-    const [put, lost] = [putBoth(c), ['store-1', 'store-2']]
+    const put = putBoth(c)
+    const lost = ['store-1', 'store-2']
     await put(1)
     await log.catchUp(c)
     for (const store of lost) c.kill(store)
@@ -565,12 +570,14 @@ t.test('the limits of the records lose no break', async t => {
 
 t.test('a copy of PD that is put back at once starts above the timestamps of the original', async t => {
   const config = { saveIntervalMs: 3_000, forwardJumpMsMax: 60_000 }
-  const [savedAtMs, boundMs] = [1_000_000, 1_003_000]
+  const savedAtMs = 1_000_000
+  const boundMs = 1_003_000
   for (let startMs = savedAtMs; startMs < savedAtMs + 8_000; startMs += 700) {
     const original = new TsoOracle(config)
     original.begin(boundMs, { wallMs: startMs, monotonicMs: 0 }, undefined, coldStartMs(boundMs, startMs, config))
     const reissued = [10, 500, 2_000, 7_000].filter(ranMs => {
-      const [lastMs, wallMs] = [original.clockMs({ wallMs: startMs + ranMs, monotonicMs: ranMs }), startMs + ranMs + 10]
+      const lastMs = original.clockMs({ wallMs: startMs + ranMs, monotonicMs: ranMs })
+      const wallMs = startMs + ranMs + 10
       return Math.max(wallMs, coldStartMs(boundMs, wallMs, config)) < lastMs + 1
     })
     t.same(reissued, [])

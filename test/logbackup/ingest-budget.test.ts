@@ -9,11 +9,11 @@ import { physicalOf } from '../../src/common/ids.js'
 import { ok } from '../../src/common/result.js'
 import type { LogBackupHost } from '../../src/logbackup/store/api.js'
 import { budgetLimits, IngestBudget } from '../../src/logbackup/store/ingest-budget.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { play, type Cluster } from '../pd/cluster-kit.js'
 import { SimLog } from './kit.js'
 
-const [rowsPerFile, value] = [8, new Uint8Array(500_000)]
+const rowsPerFile = 8
+const value = new Uint8Array(500_000)
 
 /** Ingests files of 4 MB. @returns the ms that it took */
 async function restore(c: Cluster, write: typeof writeRows, files: number): Promise<number> {

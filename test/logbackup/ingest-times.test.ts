@@ -1,6 +1,5 @@
 /** A point has the rows of the ingests before it, and none of a later one, also if the log learns of them late. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import type { Ts } from '../../src/common/ids.js'
 import { tsMax } from '../../src/common/keys/ts-codec.js'
@@ -10,8 +9,7 @@ import { isDestruction, isOpen, recoveryTs } from '../../src/meta/files/ingest-h
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { engineKey } from '../pd/cluster-kit.js'
-import { scenario } from '../txn/watch/importer.js'
-import type { Importer } from '../txn/watch/importer.js'
+import { scenario, type Importer } from '../txn/watch/importer.js'
 import { SimLog } from './kit.js'
 
 type Script = (t: Test, one: Importer, log: SimLog, oldTs: Ts) => Promise<void>
@@ -87,7 +85,9 @@ behind('overlapping ingests that the store hears of at once, and reads late', as
 })
 
 behind("an ingest that keeps a transaction's timestamps", async (t, one, log) => {
-  const [startTs, commitTs, between] = [await one.now(), await one.now(), await one.now()]
+  const startTs = await one.now()
+  const commitTs = await one.now()
+  const between = await one.now()
   const record = encodeWrite(newWrite(WriteType.Put, startTs, utf8('v'), unknownChange, 0n))
   await one.ingestRow('a', Cf.Write, commitTs, record)
   await restart(one, log)
@@ -147,7 +147,8 @@ keepingUp(
 
 for (const way of ['file', 'KvIngest'] as const)
   behind(`${way}: ingests whose keys interleave`, async (t, one, log, oldTs) => {
-    const [secondTs, before] = [await one.now(), await one.now()]
+    const secondTs = await one.now()
+    const before = await one.now()
     await one.ingest(['a', 'c'], oldTs, way)
     const between = await one.now()
     await one.ingest(['b', 'd'], secondTs, way)
@@ -231,7 +232,8 @@ scenario(
   async (t, one) => {
     await one.c.sleep(15_000)
     for (const way of ['file', 'KvIngest'] as const) {
-      const [commitTs, before] = [await one.now(), await one.history(way)]
+      const commitTs = await one.now()
+      const before = await one.history(way)
       one.c.cut('store-1', ['pd-1'])
       await t.rejects(one.ingest([way], commitTs, way), /ServerIsBusy.*PD did not issue/)
       t.same(await one.history(way), before)

@@ -12,14 +12,11 @@ import { encodeCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { basesMax } from '../../src/logbackup/pd/advancer.js'
 import { describeFailure } from '../../src/logbackup/task-info.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
-import { plainCodec } from '../../src/sim/log-backup/bucket.js'
-import type { Bucket } from '../../src/sim/log-backup/bucket.js'
+import { plainCodec, type Bucket } from '../../src/sim/log-backup/bucket.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
 import { Importer } from '../txn/watch/importer.js'
-import { folder } from './kit.js'
-import type { SimLog } from './kit.js'
-import { backupmeta, directory, put, restart, startBrTask, withMounts } from './mounts.js'
-import type { Files } from './mounts.js'
+import { folder, type SimLog } from './kit.js'
+import { backupmeta, directory, put, restart, startBrTask, withMounts, type Files } from './mounts.js'
 
 const oneStore: Partial<Shape> = { stores: 1, pd: { maxReplicas: 1 } }
 const checkpointOf = async (c: Cluster): Promise<Ts> => (await c.pd.controlLogBackup({})).task!.checkpointTs
@@ -47,7 +44,8 @@ t.test('a cluster that was started from a copy leaves the location as it is, and
   await withMounts(t, {}, async (c, { log }) => {
     await untilTheCopy(c, log)
     // This stands for a checkpoint that went back with PD, and for one just after a live snapshot.
-    const [stores, from] = [[...c.stores.keys()], await c.pd.tso(1)]
+    const stores = [...c.stores.keys()]
+    const from = await c.pd.tso(1)
     for (const name of ['pd-1', ...stores]) c.kill(name)
     await c.sleep(60_000)
     await c.startMember('pd-1')

@@ -10,8 +10,7 @@ import { Scheduler } from '../../src/txn/scheduler.js'
 import { Timestamps } from '../../src/txn/timestamps.js'
 import { longOnly, rounds } from '../long.js'
 import { engineKey, refusalOf } from '../pd/cluster-kit.js'
-import { scenario } from '../txn/watch/importer.js'
-import type { Importer } from '../txn/watch/importer.js'
+import { scenario, type Importer } from '../txn/watch/importer.js'
 import { SimLog } from './kit.js'
 
 const oneStore = { stores: 1, pd: { maxReplicas: 1 } }
@@ -32,9 +31,11 @@ scenario(
     await one.splitAll(names)
     await idle.start(c)
     await write(one, [...names, 'other'])
-    const [before, fromMs] = [await one.now(), c.now]
+    const before = await one.now()
+    const fromMs = c.now
     await one.client.destroyKeys({ prefix: 'k' })
-    const [after, destroyMs] = [await one.now(), c.now - fromMs]
+    const after = await one.now()
+    const destroyMs = c.now - fromMs
     const logMs = await idle.catchUp(c)
     t.ok(destroyMs < 4_000, `destroyed in ${destroyMs} ms`)
     t.ok(logMs < 6_000, `logged in ${logMs} ms`)
@@ -94,7 +95,8 @@ scenario(
   async (t, one) => {
     const { c, client } = one
     await one.split('m')
-    const [update, all] = [Reflect.get(RegionFeeds.prototype, 'update'), new Set<RegionFeeds>()]
+    const update = Reflect.get(RegionFeeds.prototype, 'update')
+    const all = new Set<RegionFeeds>()
     t.capture(RegionFeeds.prototype, 'update', function (this: RegionFeeds) {
       all.add(this)
       update.call(this)
@@ -138,7 +140,8 @@ for (const fault of ['a leader change', 'a split', 'a lack of timestamps']) {
       await write(one, ['k1', 'k5', 'other'])
       await log.catchUp(c)
       const { store, context } = await one.leader('k1')
-      const [leader, other] = [c.stores.get(store)!, c.storeIds.get(store === 'store-1' ? 'store-2' : 'store-1')!]
+      const leader = c.stores.get(store)!
+      const other = c.storeIds.get(store === 'store-1' ? 'store-2' : 'store-1')!
       const fresh = Reflect.get(Timestamps.prototype, 'fresh')
       const deleteRange = Reflect.get(Scheduler.prototype, 'deleteRange')
       const deletes = t.capture(Scheduler.prototype, 'deleteRange', function (this: Scheduler, ...args: Deletion) {

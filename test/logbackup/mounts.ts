@@ -6,8 +6,7 @@ import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { keyBytes, keysOfTask } from '../../src/logbackup/etcd-keys.js'
 import { putOp } from '../../src/pd/api.js'
 import { Bucket } from '../../src/sim/log-backup/bucket.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { play, type Cluster, type Shape } from '../pd/cluster-kit.js'
 import { SimLog } from './kit.js'
 
 export type Files = ReadonlyMap<string, Uint8Array>
@@ -26,7 +25,8 @@ export class Mounts {
     const real = this.log.host(env, c)
     const other = (this.#other ??= new Bucket(c, c.random.fork('other'))).hostOf(env, this.log.settings)
     const openStorage: typeof real.openStorage = async (...args) => {
-      const [right, wrong] = [await real.openStorage(...args), await other.openStorage(...args)]
+      const right = await real.openStorage(...args)
+      const wrong = await other.openStorage(...args)
       const current = (): typeof right => (this.#isMisled ? wrong : right)
       return {
         read: (...request) => current().read(...request),

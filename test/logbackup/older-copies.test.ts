@@ -1,23 +1,26 @@
 // No write makes an older copy of a log's directory look current, and no prune makes the location look like one.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { ByteWriter } from '../../src/common/encoding/byte-codec.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
-import { encodeCheckpoint, parseMetaName } from '../../src/logbackup/format/continuous.js'
-import type { LogCheckpoint } from '../../src/logbackup/format/continuous.js'
+import { encodeCheckpoint, parseMetaName, type LogCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { decodeMetadata } from '../../src/logbackup/format/metadata.js'
-import { Batch, brLayout, ContinuousLayout } from '../../src/logbackup/store/log-layouts.js'
-import type { LogFile, LogLayout, LogReader } from '../../src/logbackup/store/log-layouts.js'
+import {
+  Batch,
+  brLayout,
+  ContinuousLayout,
+  type LogFile,
+  type LogLayout,
+  type LogReader,
+} from '../../src/logbackup/store/log-layouts.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
 import { SimRandom } from '../../src/sim/random.js'
 import type { Cluster } from '../pd/cluster-kit.js'
 import { contextOf } from '../txn/test-client.js'
 import { folder } from './kit.js'
-import { backupmeta, directory, put, restart, startBrTask, withMounts } from './mounts.js'
-import type { Files, Mounts } from './mounts.js'
+import { backupmeta, directory, put, restart, startBrTask, withMounts, type Files, type Mounts } from './mounts.js'
 
 type Kind = 'karst backup' | 'br log'
 
@@ -232,7 +235,8 @@ t.test("a store does not put its checkpoint back into a clone's copy, which lack
   withScene(t, 'karst backup', async scene => {
     const { c, mounts } = scene
     const writerId = await scene.lead('a writer')
-    const [copy, copied] = [new Map(scene.files), mounts.log.checkpoint!]
+    const copy = new Map(scene.files)
+    const copied = mounts.log.checkpoint!
     await scene.put()
     await scene.catchUp()
     // The other writer may have been first.
@@ -311,7 +315,8 @@ t.test("a checkpoint is not put back into a clone's copy that lacks a change of 
     const { c, mounts } = scene
     const writerId = await scene.lead('a writer')
     await scene.catchUp()
-    const [copy, copied] = [new Map(scene.files), mounts.log.checkpoint!]
+    const copy = new Map(scene.files)
+    const copied = mounts.log.checkpoint!
     await c.pd.changeKeyspace({ action: 'create', name: 'shop' })
     const { path, bytes } = await fallBehind(scene, writerId, { registryTs: copied.registryTs })
     t.strictSame(mounts.log.checkpoint!.heads, copied.heads)

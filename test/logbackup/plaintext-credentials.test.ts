@@ -5,12 +5,10 @@ import type { OutgoingHttpHeaders } from 'node:http'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { TaskView } from '../../src/gateway/etcd/task-view.js'
-import { Status } from '../../src/gateway/grpc/call.js'
-import type { CallContext } from '../../src/gateway/grpc/call.js'
+import { Status, type CallContext } from '../../src/gateway/grpc/call.js'
 import type { StreamBackupTaskInfo } from '../../src/kvproto/generated/backup.js'
 import type { RangeResponse } from '../../src/kvproto/generated/etcdserverpb.js'
-import { codecOf, methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { CompareTarget, SortTarget } from '../../src/pd/api.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { framed } from '../gateway/raw-grpc.js'
@@ -22,7 +20,8 @@ useSteadyClock()
 const cluster = await startCluster({ stores: 1 })
 t.teardown(() => cluster.close())
 const pd = cluster.pdAddresses[0]!
-const [secret, path] = ['the-secret-of-the-task', '/tidb/br-stream/info/']
+const secret = 'the-secret-of-the-task'
+const path = '/tidb/br-stream/info/'
 const key = utf8(`${path}pitr`)
 const all = { key: utf8('/'), rangeEnd: utf8('0') }
 const codec = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo')
@@ -82,7 +81,8 @@ t.test('no call returns the secret', async t => {
 
 t.test('no call lets a client guess it', async t => {
   await put()
-  const [byValue, other] = [{ target: CompareTarget.value, value }, { key: utf8('/other') }]
+  const byValue = { target: CompareTarget.value, value }
+  const other = { key: utf8('/other') }
   const sorted = { ...all, sortTarget: SortTarget.value }
   for (const [route, request, code] of [
     ['Txn', { compare: [{ key, ...byValue }] }, Status.PERMISSION_DENIED],

@@ -1,6 +1,5 @@
 // A clone has replaced the only checkpoint of a log. The store puts its own back, unless the directory lacks files that it needs.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { ts } from '../../src/common/ids.js'
 import { decodeCheckpoint } from '../../src/logbackup/format/continuous.js'
 import { LocationGuard } from '../../src/logbackup/store/location-guard.js'
@@ -14,7 +13,8 @@ const layoutOf = (storeId: number, head = ''): ContinuousLayout =>
 
 /** The name of the next `.meta` file of store 2. The file itself is in no directory. */
 async function headAt(changeTs: bigint, previous = ''): Promise<string> {
-  const [layout, batch] = [layoutOf(2, previous), new Batch(1 << 20)]
+  const layout = layoutOf(2, previous)
+  const batch = new Batch(1 << 20)
   batch.addDestruction({ start: Uint8Array.of(1), end: Uint8Array.of(2), ts: ts(changeTs) })
   await layout.filesOf(batch, ts(1n))
   return layout.head
@@ -60,7 +60,8 @@ t.test('a change of the registry in the clone alone does not cost the later poin
 
 t.test("an idle store's pruned file is not needed, although the clone has continued its chain", async t => {
   const head = await headAt(20n)
-  const [own, heads] = [{ heads: [head], bases: ['0', '30'] }, [await headAt(55n, head)]]
+  const own = { heads: [head], bases: ['0', '30'] }
+  const heads = [await headAt(55n, head)]
   t.ok(await isPutBack(t, own, { heads }))
   t.notOk(await isPutBack(t, own, { heads, bases: ['0', '52'] }), 'no base shows that the file is older than the copy')
 })

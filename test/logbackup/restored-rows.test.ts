@@ -23,7 +23,8 @@ for (const isBehind of [false, true])
         await log.start(c)
         const link = new ClusterLink({ env: c.env, pd: c.pd, timeoutMs: 60_000, openChannel: c.channel })
         const ports = { link, tasks: new Tasks({ concurrency: 4, bytesPerSecond: 0 }, 0), newTs: () => c.pd.tso(1) }
-        const [rounds, rows] = [2, 600]
+        const rounds = 2
+        const rows = 600
         if (isBehind) log.bucket.downUntilMs = Infinity
         for (let round = 0; round < rounds; round++) {
           const changes = Array.from({ length: rows }, (_, at) => ({

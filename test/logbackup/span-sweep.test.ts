@@ -7,8 +7,7 @@ import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
 import { allKeys } from '../../src/common/keys/key-range.js'
 import type { Knob } from '../../src/common/knobs.js'
 import { packSpans, SpanReader, unpackedBytesMax } from '../../src/logbackup/packed-spans.js'
-import { Advancer } from '../../src/logbackup/pd/advancer.js'
-import type { AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
+import { Advancer, type AdvancerPorts } from '../../src/logbackup/pd/advancer.js'
 import { ReportBuffer } from '../../src/logbackup/pd/report-buffer.js'
 import { SpanSweep } from '../../src/logbackup/pd/span-sweep.js'
 import { TaskRecord } from '../../src/logbackup/pd/task-record.js'
@@ -115,7 +114,8 @@ t.test('a packed span takes about as many bytes as its keys differ from the prev
 })
 
 t.test("a store's reports alternate between two buffers, and never overwrite the one that is being merged", async t => {
-  const [report, buffers] = [new ReportBuffer(), new Set<unknown>()]
+  const report = new ReportBuffer()
+  const buffers = new Set<unknown>()
   report.replace(Uint8Array.of(0, 0))
   for (let round = 0; round < 4; round++) {
     const lent = report.lend()
@@ -241,7 +241,8 @@ t.test("PD parses a task's progress once for each change", t => {
     const saves = t.capture(TaskRecord.prototype, 'saveProgress', TaskRecord.prototype.saveProgress)
     const parses = t.capture(JSON, 'parse', JSON.parse)
     await c.sleep(6_000)
-    const [saved, parsed] = [saves().length, parses().filter(({ args }) => args[0].startsWith('{"logId"')).length]
+    const saved = saves().length
+    const parsed = parses().filter(({ args }) => args[0].startsWith('{"logId"')).length
     parses.restore()
     t.ok(saved > 0 && parsed > 0 && parsed <= saved + 1, `${parsed} times for ${saved} changes`)
   })

@@ -1,13 +1,11 @@
 // The states of a store's log backup, and the rules of a region's position. No order of commands may reach their assertions.
 import t from 'tap'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { BackupStatus } from '../../src/logbackup/store/backup-status.js'
 import { FeedPosition } from '../../src/logbackup/store/feed-position.js'
 import { describeFailure, encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { drawKnobs } from '../knobs.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { play, type Cluster } from '../pd/cluster-kit.js'
 import { SimLog } from './kit.js'
 
 const names = ['idle', 'waiting', 'loading', 'running', 'closed'] as const

@@ -1,10 +1,8 @@
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { concatBytes, toHex, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
-import { physicalOf, ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { physicalOf, ts, type Ts } from '../../src/common/ids.js'
 import { KeyCodec } from '../../src/common/keys/key-codec.js'
 import { allKeys } from '../../src/common/keys/key-range.js'
 import { readU64 } from '../../src/common/keys/ts-codec.js'
@@ -15,14 +13,12 @@ import { decodeMetadata, readChanges } from '../../src/logbackup/format/metadata
 import { coveredTs } from '../../src/logbackup/spans.js'
 import { hourFolderOf } from '../../src/logbackup/store/log-layouts.js'
 import { describeFailure } from '../../src/logbackup/task-info.js'
-import { deleteKeys, putKey, putOp, readKeys } from '../../src/pd/api.js'
-import type { EtcdMember } from '../../src/pd/api.js'
+import { deleteKeys, putKey, putOp, readKeys, type EtcdMember } from '../../src/pd/api.js'
 import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { drawKnobs } from '../knobs.js'
-import { engineKey, play } from '../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { engineKey, play, type Cluster, type Shape } from '../pd/cluster-kit.js'
 import { put as putMutation } from '../txn/stores.js'
 import { prewriteOf } from '../txn/test-client.js'
 import { SimLog } from './kit.js'
@@ -193,9 +189,11 @@ t.test('a task that GC has passed fails visibly', t =>
 t.test('a commit below the checkpoint fails the task visibly', t =>
   withLog(t, oneStore, async (c, log) => {
     await log.start(c)
-    const [startTs, commitTs] = [await c.pd.tso(1), await c.pd.tso(1)]
+    const startTs = await c.pd.tso(1)
+    const commitTs = await c.pd.tso(1)
     await log.catchUp(c)
-    const [late, at] = [putMutation('late', 'v'), engineKey('late', 'x')]
+    const late = putMutation('late', 'v')
+    const at = engineKey('late', 'x')
     t.equal(await toLeader(c, at, 'KvPrewrite', prewriteOf(startTs, [late])), '')
     t.equal(await toLeader(c, at, 'KvCommit', { keys: [late.key], startTs, commitTs }), '')
     await c.until('the pause', async () => (await c.pd.controlLogBackup({})).task!.isPaused)
@@ -277,7 +275,8 @@ t.test('a restarted store neither destroys nor replays before PD has responded',
 t.test('a key that no backup holds, and no restore accepts, is not logged', t =>
   withLog(t, oneStore, async (c, log) => {
     await log.start(c)
-    const [stray, startTs] = [{ ...putMutation('', 'v'), key: utf8('other') }, await c.pd.tso(1)]
+    const stray = { ...putMutation('', 'v'), key: utf8('other') }
+    const startTs = await c.pd.tso(1)
     const at = encodeBytes(stray.key)
     t.equal(await toLeader(c, at, 'KvPrewrite', prewriteOf(startTs, [stray])), '')
     t.equal(await toLeader(c, at, 'KvCommit', { keys: [stray.key], startTs, commitTs: await c.pd.tso(1) }), '')

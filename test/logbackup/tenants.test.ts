@@ -1,25 +1,20 @@
 /** One log serves all keyspaces, so no transaction of a tenant may stop it, or commit where it has passed. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { grantChange } from '../../src/meta/grants.js'
 import { guardChange } from '../../src/meta/guards.js'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
-import { isRegionError } from '../../src/common/errors.js'
-import type { ServerError } from '../../src/common/errors.js'
-import { composeTs, physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { isRegionError, type ServerError } from '../../src/common/errors.js'
+import { composeTs, physicalOf, type Ts } from '../../src/common/ids.js'
 import { tsMax, tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import { ok } from '../../src/common/result.js'
 import { Identity } from '../../src/common/roles.js'
-import { tenantLimits } from '../../src/common/tenant.js'
-import type { GrantAccess } from '../../src/common/tenant.js'
+import { tenantLimits, type GrantAccess } from '../../src/common/tenant.js'
 import { ApplyOp } from '../../src/store/api.js'
 import type { RpcHandler } from '../../src/transport/api.js'
 import type { TxnHandlers } from '../../src/txn/requests/handlers.js'
 import type { Requests, Responses, RpcResult } from '../../src/wire/messages.js'
 import { FloorRaiser } from '../../src/txn/stream/floor-raiser.js'
-import { engineKey, play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { engineKey, play, type Cluster } from '../pd/cluster-kit.js'
 import { key, put } from '../txn/stores.js'
 import { contextOf, prewriteOf } from '../txn/test-client.js'
 import { SimLog } from './kit.js'
@@ -40,7 +35,8 @@ class Sender {
     const { c } = this
     const route = (await c.pd.getRegion(engineKey(at, 'x')))!
     const handler = c.txns.get(c.nameOf(route.leader!.storeId))!.handlers[name] as unknown as RpcHandler<N>
-    const [identity, arrivedAtMs] = [new Identity('app', this.standing, () => {}), c.env.clock.monotonicMs()]
+    const identity = new Identity('app', this.standing, () => {})
+    const arrivedAtMs = c.env.clock.monotonicMs()
     const rpc = { remote: 'test', role: 'client', nodeId: 0, features: 0n, identity, arrivedAtMs } as const
     const context = { ...contextOf(route), timeoutMs: 3_600_000 }
     return await new Promise(resolve => void handler({ ...request, context } as Requests[N], resolve, rpc))
@@ -160,7 +156,8 @@ t.test('no key commits below the checkpoint, whatever happens to its region', t 
     const { c, log, tenant, admin, now, grant } = scene
     for (const [change, run] of Object.entries(changes)) {
       const named = (name: string): string => `z-${change}-${name}`
-      const [startTs, oldTs] = [await now(), await now()]
+      const startTs = await now()
+      const oldTs = await now()
       const primary = key(named('primary'))
       await tenant.prewrite(named('primary'), startTs)
       const commitTs = await now()
@@ -261,7 +258,8 @@ t.test('the log passes an open transaction, whose keys cannot commit below the c
 
 t.test('a commit below a raised floor is refused in the name of its primary key, so that client-go repeats it', t =>
   withGrant(t, 'read-write', 1, async ({ c, log, tenant, now }) => {
-    const [startTs, keys] = [await now(), [key('0'), key('a')]]
+    const startTs = await now()
+    const keys = [key('0'), key('a')]
     await tenant.send('KvFlush', 'a', flushOf(['0', 'a'], startTs))
     const early = await now()
     await log.catchUp(c)
@@ -277,7 +275,8 @@ t.test('the log passes a transaction that was rolled back, while its locks are s
     await tenant.send('KvFlush', 'a', flushOf(['a', 'b'], startTs))
     await tenant.send('KvBatchRollback', 'a', { keys: [key('a')], startTs })
     const store = [...c.stores.values()][0]!
-    const [write, held] = [store.write.bind(store), [] as Parameters<typeof store.write>[]]
+    const write = store.write.bind(store)
+    const held = [] as Parameters<typeof store.write>[]
     store.write = (...args) => (args[2][0] === ApplyOp.NoteIngest ? write(...args) : void held.push(args))
     await c.sleep(3_000)
     await log.catchUp(c)
@@ -358,10 +357,8 @@ t.test('no stream passes a guarded lock for what its primary key or a watcher sa
       waitMs: 3_000,
     }
     await c.sleep(3_000)
-    const [wanted, check] = [
-      await now(),
-      { rollbackIfNotExist: false, forceSyncCommit: false, resolvingPessimisticLock: false },
-    ]
+    const wanted = await now()
+    const check = { rollbackIfNotExist: false, forceSyncCommit: false, resolvingPessimisticLock: false }
     const push = {
       ...check,
       primary: key('a'),
@@ -397,7 +394,8 @@ for (const standing of ['tenant', 'read-only'] as const)
       const { c, log, admin, now } = scene
       const reader = new Sender(c, standing)
       await split(scene, 'm')
-      const [startTs, asyncTs] = [await now(), await now()]
+      const startTs = await now()
+      const asyncTs = await now()
       for (const name of ['a', 'x', 'y']) await admin.prewrite(name, startTs, { primary: key('a') })
       const early = await now()
       await log.catchUp(c)
@@ -526,7 +524,8 @@ t.test('a reader that tries to roll back the primary key of an abandoned async c
 
 t.test('Cleanup does not undo an acknowledged async commit for a client that may write either', t =>
   withGrant(t, 'read-write', 1, async ({ c, admin, now }) => {
-    const [startTs, primary] = [await now(), key('a')]
+    const startTs = await now()
+    const primary = key('a')
     await admin.prewrite('a', startTs, { primary, secondaries: [key('b')], lockTtl: 300n })
     const { minCommitTs: commitTs } = await admin.prewrite('b', startTs, { primary, secondaries: [], lockTtl: 300n })
     const cleanup = (currentTs: Ts): Promise<unknown> =>
@@ -546,7 +545,9 @@ t.test('a reader rolls back an abandoned async commit that lacks a key, or has f
   withGrant(t, 'read-only', 1, async ({ c, admin, now }) => {
     const reader = new Sender(c, 'read-only')
     for (const [name, hasFallenBack] of [['a', false] as const, ['b', true] as const]) {
-      const [startTs, primary, other] = [await now(), key(name), `${name}2`]
+      const startTs = await now()
+      const primary = key(name)
+      const other = `${name}2`
       await admin.prewrite(name, startTs, { primary, secondaries: [key(other)], lockTtl: 300n })
       if (hasFallenBack) await admin.prewrite(other, startTs, { primary, lockTtl: 300n })
       await c.sleep(400)
@@ -586,7 +587,9 @@ t.test("a tenant cannot make a transaction's keys in another keyspace commit lat
   withGrant(t, 'read-only', 1, async ({ c, log, tenant, admin, now, grant }) => {
     await grant('read-write', 1)
     await c.sleep(3_000)
-    const [startTs, asyncTs, writable] = [await now(), await now(), utf8('x\0\0\x01k')]
+    const startTs = await now()
+    const asyncTs = await now()
+    const writable = utf8('x\0\0\x01k')
     await admin.send('KvPrewrite', 'z', prewriteOf(startTs, [put('', '', { op: 'Lock', key: writable })], { lockTtl }))
     const early = await now()
     t.match(await tenant.send('KvCommit', 'z', { keys: [writable], startTs, commitTs: early }), succeeded)
@@ -602,7 +605,9 @@ t.test("a tenant cannot make a transaction's keys in another keyspace commit lat
 t.test('a tenant cannot decide a transaction that began before the first read-write grant', t =>
   withGrant(t, 'read-only', 1, async scene => {
     const { log, c, tenant, admin, now, grant } = scene
-    const [startTs, otherTs, early] = [await now(), await now(), await now()]
+    const startTs = await now()
+    const otherTs = await now()
+    const early = await now()
     await log.catchUp(c)
     await admin.prewrite('x', startTs, { primary: key('a') })
     await admin.prewrite('y', otherTs, { primary: key('b') })

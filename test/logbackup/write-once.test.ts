@@ -1,15 +1,12 @@
 // A write-once log replaces no file, needs no old one, and is continued by only one of two clusters.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { decodeCheckpoint, encodeCheckpoint, numberedPath } from '../../src/logbackup/format/continuous.js'
 import { plainCodec } from '../../src/sim/log-backup/bucket.js'
 import type { LogTask } from '../../src/wire/log-backup-messages.js'
 import type { Cluster, Shape } from '../pd/cluster-kit.js'
-import { folder } from './kit.js'
-import type { SimLog } from './kit.js'
-import { directory, put, restart, withMounts } from './mounts.js'
-import type { Files, Mounts } from './mounts.js'
+import { folder, type SimLog } from './kit.js'
+import { directory, put, restart, withMounts, type Files, type Mounts } from './mounts.js'
 
 const withLog = (
   t: Test,

@@ -1,7 +1,6 @@
 /** `kv get --explain` and `ctl slow`, against a store on a real disk. */
 import t from 'tap'
-import { startCluster } from '../../src/index.js'
-import type { Cluster } from '../../src/index.js'
+import { startCluster, type Cluster } from '../../src/index.js'
 import { folder, karst } from '../cli/kit.js'
 
 const dataDir = folder(t)

@@ -18,7 +18,8 @@ import { metricsIn } from './scraper.js'
 
 useSteadyClock()
 
-const [boardText, rules] = [readFileSync(opsFile('grafana.json'), 'utf8'), readFileSync(opsFile('alerts.yml'), 'utf8')]
+const boardText = readFileSync(opsFile('grafana.json'), 'utf8')
+const rules = readFileSync(opsFile('alerts.yml'), 'utf8')
 const board = JSON.parse(boardText) as {
   readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[]
 }
@@ -61,7 +62,8 @@ async function pagesUnderLoad(dataDir: string): Promise<string[]> {
   const storeConfig = { 'raftstore.pd-store-heartbeat-tick-interval': '500ms' }
   const cluster = await startCluster({ dataDir, tls, timeoutMs: 300_000, storeConfig })
   try {
-    const [client, connection] = [cluster.client({ timeoutMs: 60_000 }), cluster.connection()]
+    const client = cluster.client({ timeoutMs: 60_000 })
+    const connection = cluster.connection()
     const addresses = [...cluster.stores.map(store => store.statusAddress), ...cluster.pdStatusAddresses]
     for (
       const untilMs = Date.now() + 120_000;

@@ -25,7 +25,8 @@ t.test('a duration is counted under the first bound that it does not exceed', as
 })
 
 t.test('quantiles of what came between two readings', async t => {
-  const [before, now] = [bucketsOf(900, 900), bucketsOf(900, 900, 1.5, 1.5)]
+  const before = bucketsOf(900, 900)
+  const now = bucketsOf(900, 900, 1.5, 1.5)
   t.equal(quantileMs(bucketsSince(now, before), 0.5), (1.024 + 2.048) / 2)
   t.equal(quantileMs(now, 1), 1_048.576)
   t.equal(quantileMs(bucketsSince(now, now), 0.5), undefined)

@@ -5,10 +5,8 @@ import type { Env, LogFields } from '../../src/common/env.js'
 import { quantileMs } from '../../src/common/metrics/histogram.js'
 import { regionId } from '../../src/common/ids.js'
 import { SlowLog } from '../../src/metrics/slow-log.js'
-import type { SlowRequest, StoreVitals } from '../../src/wire/latency-messages.js'
-import { worstOf } from '../../src/wire/latency-messages.js'
-import { play, refusalOf } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { type SlowRequest, type StoreVitals, worstOf } from '../../src/wire/latency-messages.js'
+import { play, refusalOf, type Cluster } from '../pd/cluster-kit.js'
 
 const shape = { members: 1, stores: 3 }
 const followers = ['store-2', 'store-3']
@@ -91,7 +89,8 @@ t.test('whatever is asked for, an answer has 32 slow requests at most', t =>
 t.test('a transaction waits for a lock, or for the latch of one that writes', t =>
   play(t, shape, async cluster => {
     const client = cluster.client()
-    const [holder, waiter] = [client.begin({ pessimistic: true }), client.begin({ pessimistic: true })]
+    const holder = client.begin({ pessimistic: true })
+    const waiter = client.begin({ pessimistic: true })
     await holder.lock(['k'])
     // The waiter starts after 100 ms. Its wait then ends within the client's first slice of 200 ms, so it sends one request.
     const release = cluster.sleep(250).then(() => holder.rollback())

@@ -7,14 +7,21 @@ import { readU64 } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
-import { afterAll, changeHeaderBytes, ChangeLog, changeOf, commitsIn, packChanges } from '../../src/mvcc/changes.js'
-import type { Change, Cursor } from '../../src/mvcc/changes.js'
+import {
+  afterAll,
+  changeHeaderBytes,
+  ChangeLog,
+  changeOf,
+  commitsIn,
+  packChanges,
+  type Change,
+  type Cursor,
+} from '../../src/mvcc/changes.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { packedNewer } from '../../src/mvcc/packed-changes.js'
 import { PastChanges } from '../../src/mvcc/past-changes.js'
-import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
-import type { Write } from '../../src/mvcc/write.js'
+import { encodeWrite, newRollback, newWrite, WriteType, type Write } from '../../src/mvcc/write.js'
 import { tsAt } from '../txn/action-store.js'
 
 const engineKey = (name: string): Uint8Array => encodeBytes(utf8(name))

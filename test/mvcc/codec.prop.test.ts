@@ -1,7 +1,6 @@
 import t from 'tap'
 import { compareBytes, emptyBytes, fromHex, toHex } from '../../src/common/encoding/bytes.js'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { decodeBytes, encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import {
   readTs,
@@ -15,11 +14,9 @@ import {
 } from '../../src/common/keys/ts-codec.js'
 import { afterVersions, engineKeyOfVersion, versionKey } from '../../src/mvcc/keys.js'
 import { noChange, unknownChange } from '../../src/mvcc/last-change.js'
-import { decodeLock, encodeLock, LockType } from '../../src/mvcc/lock.js'
-import type { Lock } from '../../src/mvcc/lock.js'
+import { decodeLock, encodeLock, LockType, type Lock } from '../../src/mvcc/lock.js'
 import { bytesText, describeLock, describeWrite, parseBytes } from '../../src/mvcc/text.js'
-import { decodeWrite, encodeWrite, WriteType } from '../../src/mvcc/write.js'
-import type { Write } from '../../src/mvcc/write.js'
+import { decodeWrite, encodeWrite, WriteType, type Write } from '../../src/mvcc/write.js'
 import { fc } from '../fast-check.js'
 
 const u64 = fc.bigInt({ min: 0n, max: (1n << 64n) - 1n })
@@ -113,7 +110,8 @@ t.test('versions of a key stand together, newest first, before the next key', as
   await fc.assert(
     fc.property(key, key, anyTs, anyTs, (left, right, one, two) => {
       const order = Buffer.compare(left, right)
-      const [a, b] = [encodeBytes(left), encodeBytes(right)]
+      const a = encodeBytes(left)
+      const b = encodeBytes(right)
       if (compareBytes(engineKeyOfVersion(versionKey(a, one)), a) !== 0) return false
       if (order === 0) return compareBytes(versionKey(a, one), afterVersions(a)) < 0
       return (

@@ -1,16 +1,13 @@
 // What scans cost behind deleted rows, in steps of the engine. native.test.ts and the engine's model test check their results.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
 import type { KeyRange } from '../../src/common/keys/key-range.js'
 import { ColumnCache } from '../../src/coprocessor/scan/column-cache.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Row } from '../../src/engine/api.js'
+import { Cf, type Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
@@ -20,8 +17,7 @@ import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/wr
 import { temporaryFolder } from '../engine/helpers.js'
 import { seededRandom } from '../raft/random.js'
 import { holdManyLocks } from './changing-keys.js'
-import { scanColumns } from './column-scan.js'
-import type { RocksSnapshot } from './column-scan.js'
+import { scanColumns, type RocksSnapshot } from './column-scan.js'
 import { rounds } from '../long.js'
 
 const records = {
@@ -289,7 +285,8 @@ void t.test('the memory is bounded', async t => {
     const batch = new BatchWriter()
     for (const at of numbers(0, 4)) batch.put(Cf.Write, versionKey(keyOf(group, at), ts(2n)), records.delete)
     engine.write(batch.finish())
-    const [snapshot, ranges] = [engine.snapshot(), [{ start: keyOf(group, 0), end: keyOf(group, 9) }]]
+    const snapshot = engine.snapshot()
+    const ranges = [{ start: keyOf(group, 0), end: keyOf(group, 9) }]
     scanColumns(engine, snapshot, {
       at: { ...flags, ts: ts(2n), isolation: 'SI' },
       ranges,

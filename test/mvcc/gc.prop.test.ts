@@ -1,21 +1,17 @@
 import t from 'tap'
 import type { Random } from '../../src/common/env.js'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Row } from '../../src/engine/api.js'
+import { Cf, type Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import type { MemEngine } from '../../src/engine/mem-engine.js'
-import { garbageOf, GcRule, longValueKey } from '../../src/mvcc/gc.js'
-import type { Garbage } from '../../src/mvcc/gc.js'
+import { garbageOf, GcRule, longValueKey, type Garbage } from '../../src/mvcc/gc.js'
 import { afterVersions, versionKey } from '../../src/mvcc/keys.js'
 import { changeAt, unknownChange } from '../../src/mvcc/last-change.js'
 import { describeResult } from '../../src/mvcc/read-text.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
-import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
-import type { Write } from '../../src/mvcc/write.js'
+import { encodeWrite, newRollback, newWrite, WriteType, type Write } from '../../src/mvcc/write.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
 import { randomGet, randomHistories, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
@@ -51,7 +47,8 @@ t.test('GC in any order does not change reads at or above the horizon', async t 
   for (let seed = 1; seed <= seeds; seed++) {
     const random = seededRandom(seed)
     const histories = randomHistories(random)
-    const [engine, untouched] = [engineWith(recordsOf(histories)), engineWith(recordsOf(histories))]
+    const engine = engineWith(recordsOf(histories))
+    const untouched = engineWith(recordsOf(histories))
     let horizon = 1 + random.below(tsEnd)
     for (let step = 0; step < 4; step++) {
       if (random.below(2) === 0) compactSome(engine, ts(BigInt(horizon)), random)
@@ -65,7 +62,8 @@ t.test('GC in any order does not change reads at or above the horizon', async t 
         }
         remove(engine, garbageOf(engine.scan({ cf: Cf.Write, ...range }).rows, ts(BigInt(horizon))))
       }
-      const [get, scan] = [randomGet(random, histories), randomScan(random, histories)]
+      const get = randomGet(random, histories)
+      const scan = randomScan(random, histories)
       const at = random.below(4) === 0 ? tsMax : ts(BigInt(horizon + random.below(tsEnd)))
       const texts = [engine, untouched].map(one =>
         [

@@ -8,7 +8,8 @@ import { Reader } from '../../src/mvcc/visibility.js'
 t.test(
   'a guarded prewrite in flight blocks only reads above its floor, so a stream of them cannot stall GC or a backup',
   t => {
-    const [concurrency, key] = [new ConcurrencyManager(), utf8('k')]
+    const concurrency = new ConcurrencyManager()
+    const key = utf8('k')
     const lock = newLock({ type: LockType.Put, primary: key, startTs: ts(10n), ttl: 0n, floorTs: ts(50n) })
     concurrency.lock({ key, engineKey: key, lock })
     const read = {

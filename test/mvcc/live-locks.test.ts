@@ -1,19 +1,15 @@
 // Scans know where locks may be, and do not walk over those that went: they find what is there, whatever was written and how.
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { Random } from '../../src/common/env.js'
 import { ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader, EngineSnapshot } from '../../src/engine/api.js'
+import { Cf, type EngineReader, type EngineSnapshot } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
-import { packedRows } from '../../src/mvcc/packed-read.js'
-import type { PackedRead, RowsResult } from '../../src/mvcc/packed-read.js'
+import { packedRows, type PackedRead, type RowsResult } from '../../src/mvcc/packed-read.js'
 import { describeKeyError } from '../../src/mvcc/text.js'
 import { ingested, submitted, temporaryFolder } from '../engine/helpers.js'
 import { rounds } from '../long.js'
@@ -47,7 +43,8 @@ const describe = ({ errors, resume }: RowsResult): string =>
   [...errors.map(describeKeyError), resume === undefined ? 'done' : 'more'].join('\n')
 
 function isSame(t: Test, reader: EngineReader, random: Random, what: string): void {
-  const [from, isReverse] = [random.below(keyCount), random.below(2) === 0]
+  const from = random.below(keyCount)
+  const isReverse = random.below(2) === 0
   const read = scan(from, from + 1 + random.below(keyCount), isReverse)
   t.equal(describe(read.decode(reader.records!.read(read.request()))), describe(read.reference(reader)), what)
 }

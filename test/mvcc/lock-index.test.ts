@@ -2,13 +2,11 @@
 import t from 'tap'
 import type { Region } from '../../src/common/cluster/region.js'
 import { compareBytes, emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import { logIndex, regionId, term } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { logIndex, regionId, term, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import { ok } from '../../src/common/result.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Row, ScanOptions } from '../../src/engine/api.js'
+import { Cf, type Row, type ScanOptions } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { largeLocks, LockIndex, sampleOf, storeLocks } from '../../src/mvcc/lock-index.js'
@@ -40,7 +38,9 @@ const lock = (name: string, startTs: Ts, type?: LockType): Uint8Array =>
   new BatchWriter().put(Cf.Lock, engineKey(name), record(startTs, type)).finish()
 const unlock = (...names: readonly string[]): Uint8Array =>
   names.reduce((writer, name) => writer.del(Cf.Lock, engineKey(name)), new BatchWriter()).finish()
-const [one, two, three] = [tsAt(1), tsAt(2), tsAt(3)]
+const one = tsAt(1)
+const two = tsAt(2)
+const three = tsAt(3)
 
 t.test('the oldest open transaction counts, in whatever order transactions start and end', t => {
   const index = new LockIndex()
@@ -197,7 +197,8 @@ t.test("beyond the budget, one pass over a region's locks finds all transactions
   }
   t.equal(checkLarge(), 0, 'a transaction with a tracked lock is open')
   // The first and the last keep only locks that the index does not track. The last has one, beyond the first page of a scan.
-  const [first, last] = [txns[0]!, txns[59]!]
+  const first = txns[0]!
+  const last = txns[59]!
   release([...txns.slice(1, 14).flatMap(({ names }) => names), ...first.names.slice(0, 64), ...last.names.slice(0, 99)])
   const rowsRead = checkLarge()
   t.ok(rowsRead < 1.2 * engine.rows.length, `${rowsRead} of ${engine.rows.length} locks`)

@@ -5,16 +5,13 @@ import type { StorageError } from '../../src/common/errors.js'
 import { ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax } from '../../src/common/keys/ts-codec.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader, RecordReader } from '../../src/engine/api.js'
+import { Cf, type EngineReader, type RecordReader } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
-import { packedRows } from '../../src/mvcc/packed-read.js'
-import type { RowsResult } from '../../src/mvcc/packed-read.js'
+import { packedRows, type RowsResult } from '../../src/mvcc/packed-read.js'
 import { parseRead } from '../../src/mvcc/read-text.js'
 import type { ScanRead } from '../../src/mvcc/read.js'
 import { bytesText } from '../../src/mvcc/text.js'
@@ -107,7 +104,8 @@ t.test('an uncached read reports a cache miss, and a read thread reads the state
     t.equal(hot(engine, get), 'cold')
     t.equal(hot(engine, scan), 'cold')
     t.equal(hot(engine, `${scan} reverse`), 'cold')
-    const [got, scanned] = [later(engine, get), later(engine, scan)]
+    const got = later(engine, get)
+    const scanned = later(engine, scan)
     each(engine, 5_000, (batch, _, engineKey) => {
       batch.del(Cf.Write, versionKey(engineKey, ts(10n)))
     })

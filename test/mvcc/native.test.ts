@@ -4,14 +4,11 @@ import t from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { ts } from '../../src/common/ids.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader, Row } from '../../src/engine/api.js'
+import { Cf, type EngineReader, type Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import type { Knobs } from '../../src/common/knobs.js'
-import { openRocksEngine } from '../../src/engine/rocks-engine.js'
-import type { RocksEngine } from '../../src/engine/rocks-engine.js'
-import { packedPrefetch, packedRows } from '../../src/mvcc/packed-read.js'
-import type { PackedRead, RowsResult } from '../../src/mvcc/packed-read.js'
+import { openRocksEngine, type RocksEngine } from '../../src/engine/rocks-engine.js'
+import { packedPrefetch, packedRows, type PackedRead, type RowsResult } from '../../src/mvcc/packed-read.js'
 import type { KeyMemory, KeyRead } from '../../src/mvcc/prefetch.js'
 import type { GetRead, ScanRead } from '../../src/mvcc/read.js'
 import { describeRead } from '../../src/mvcc/read-text.js'
@@ -22,8 +19,16 @@ import { rounds } from '../long.js'
 import { drawKnobs, fixedKnobs } from '../knobs.js'
 import { seededRandom } from '../raft/random.js'
 import { ChangingKeys, holdManyLocks } from './changing-keys.js'
-import { randomGet, randomHistories, randomKey, randomScan, recordsOf, tsEnd } from './random-mvcc.js'
-import type { HistoryRecord, KeyHistory } from './random-mvcc.js'
+import {
+  randomGet,
+  randomHistories,
+  randomKey,
+  randomScan,
+  recordsOf,
+  tsEnd,
+  type HistoryRecord,
+  type KeyHistory,
+} from './random-mvcc.js'
 import { engineWith } from './stored.js'
 
 const flagOf = (name: string): number | undefined => {

@@ -4,17 +4,14 @@ import t from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader, EngineSnapshot } from '../../src/engine/api.js'
+import { Cf, type EngineReader, type EngineSnapshot } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
-import { packedPrefetch, packedRows } from '../../src/mvcc/packed-read.js'
-import type { PackedRead } from '../../src/mvcc/packed-read.js'
-import { getRead } from '../../src/mvcc/read.js'
-import type { ReadAt } from '../../src/mvcc/read.js'
+import { packedPrefetch, packedRows, type PackedRead } from '../../src/mvcc/packed-read.js'
+import { getRead, type ReadAt } from '../../src/mvcc/read.js'
 import { encodeWrite, newRollback, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { flushed, ingested, submitted, temporaryFolder } from '../engine/helpers.js'
 import { rounds } from '../long.js'
@@ -47,7 +44,8 @@ const text = (answer: unknown): string =>
   )
 
 function difference<T>(reader: EngineReader, read: PackedRead<T>): string[] {
-  const [found, expected] = [text(read.decode(reader.records!.read(read.request()))), text(read.reference(reader))]
+  const found = text(read.decode(reader.records!.read(read.request())))
+  const expected = text(read.reference(reader))
   return found === expected ? [] : [`native: ${found}\nreference: ${expected}`]
 }
 
@@ -143,7 +141,8 @@ t.test('a scan finds the locks after the engine has stopped keeping them in orde
   })
   for (let round = 1; round <= 2; round++) {
     for (let first = round * 10_000; first < round * 10_000 + 5_000; first += 500) {
-      const [puts, deletes] = [new BatchWriter(), new BatchWriter()]
+      const puts = new BatchWriter()
+      const deletes = new BatchWriter()
       for (let at = first; at < first + 500; at++) puts.put(Cf.Lock, keyOf(at), lock)
       for (let at = first + 1; at < first + 500; at++) deletes.del(Cf.Lock, keyOf(at))
       for (const batch of [puts, deletes]) engine.write(batch.finish())
@@ -159,7 +158,8 @@ t.test('a batch that changes a lock several times leaves what its last change sa
   for (let step = 0; step < rounds(1_000, 50_000); step++) {
     const batch = new BatchWriter()
     for (let left = random.below(9); left >= 0; left--) {
-      const [name, choice] = [names[random.below(names.length)]!, random.below(41)]
+      const name = names[random.below(names.length)]!
+      const choice = random.below(41)
       if (choice === 40) batch.deleteRange(Cf.Lock, utf8(name), utf8(`${name}~`))
       else if (choice < 20) batch.del(Cf.Lock, utf8(name))
       else batch.put(Cf.Lock, utf8(name), utf8(`${step}.${left}`)).put(Cf.Default, utf8(name), emptyBytes)

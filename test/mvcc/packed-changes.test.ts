@@ -3,18 +3,15 @@ import { join } from 'node:path'
 import t from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { composeTs } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, type Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
-import { Cf } from '../../src/engine/api.js'
-import type { EngineReader } from '../../src/engine/api.js'
+import { Cf, type EngineReader } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../src/engine/rocks-engine.js'
 import type { Change } from '../../src/mvcc/changes.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { unknownChange } from '../../src/mvcc/last-change.js'
-import { packedNewer, packedValues } from '../../src/mvcc/packed-changes.js'
-import type { NewerPage, NewerScan } from '../../src/mvcc/packed-changes.js'
+import { packedNewer, packedValues, type NewerPage, type NewerScan } from '../../src/mvcc/packed-changes.js'
 import type { PackedRead } from '../../src/mvcc/packed-read.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { flushed, ingested, temporaryFolder } from '../engine/helpers.js'
@@ -36,7 +33,8 @@ function add(
   type: WriteType = WriteType.Put,
   isLong = false,
 ): void {
-  const [startTs, value] = [tsAgo(seconds), utf8(`value ${logical}`)]
+  const startTs = tsAgo(seconds)
+  const value = utf8(`value ${logical}`)
   const shortValue = type === WriteType.Put && !isLong ? value : undefined
   if (type === WriteType.Put && isLong) writer.put(Cf.Default, versionKey(key, startTs), value)
   writer.put(
@@ -77,7 +75,8 @@ await t.test('both reads equal their reference, across flushes, deletions and sn
   const engine = open('random')
   const random = seededRandom(67)
   const checkpoints = [tsZero]
-  let [snapshot, compared] = [engine.snapshot(), 0]
+  let snapshot = engine.snapshot()
+  let compared = 0
   for (let round = 0; round < rounds(50, 500); round++) {
     const writer = new BatchWriter()
     // Some files have more recent versions than their property lists, and some only versions that are too old for it.

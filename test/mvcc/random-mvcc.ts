@@ -1,18 +1,14 @@
 import type { Random } from '../../src/common/env.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
-import { changeAt, noChange, unknownChange } from '../../src/mvcc/last-change.js'
-import type { LastChange } from '../../src/mvcc/last-change.js'
+import { changeAt, noChange, unknownChange, type LastChange } from '../../src/mvcc/last-change.js'
 import { afterVersions, versionKey } from '../../src/mvcc/keys.js'
-import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
-import type { Lock } from '../../src/mvcc/lock.js'
+import { encodeLock, LockType, newLock, type Lock } from '../../src/mvcc/lock.js'
 import type { GetRead, Isolation, ReadAt, ScanRead } from '../../src/mvcc/read.js'
-import { encodeWrite, newRollback, newWrite, shortValueBytesMax, WriteType } from '../../src/mvcc/write.js'
-import type { Write } from '../../src/mvcc/write.js'
+import { encodeWrite, newRollback, newWrite, shortValueBytesMax, WriteType, type Write } from '../../src/mvcc/write.js'
 
 /**
  * Random MVCC data as transactions leave it, and random reads of it: for whoever wants to hold a reader to another one.

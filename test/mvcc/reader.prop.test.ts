@@ -1,6 +1,5 @@
 import t from 'tap'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { MemEngine } from '../../src/engine/mem-engine.js'
@@ -13,8 +12,7 @@ import { bytesText } from '../../src/mvcc/text.js'
 import { newWrite, WriteType } from '../../src/mvcc/write.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
-import { randomGet, randomHistories, randomReadAt, randomScan, recordsOf } from './random-mvcc.js'
-import type { KeyHistory } from './random-mvcc.js'
+import { randomGet, randomHistories, randomReadAt, randomScan, recordsOf, type KeyHistory } from './random-mvcc.js'
 import { engineWith } from './stored.js'
 
 const seeds = rounds(300, 1_000)

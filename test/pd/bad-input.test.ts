@@ -11,7 +11,9 @@ t.test('each is refused with a kind, and with what is allowed', t =>
     const { pd } = cluster
     const store = (await pd.getStores())[0]!
     const { regionId: id, epoch, peers } = (await cluster.routes())[0]!.region
-    const [place, nobody, peer] = [{ regionId: id, epoch }, storeId(999), peers[1]!]
+    const place = { regionId: id, epoch }
+    const nobody = storeId(999)
+    const peer = peers[1]!
     const labels = (prefix: string): Record<string, string> =>
       Object.fromEntries(Array.from({ length: 40 }, (_, at) => [prefix + at, 'v']))
     const refused = async (asked: Promise<unknown>, message: RegExp, kind = 'InvalidArgument'): Promise<void> => {

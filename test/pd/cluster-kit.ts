@@ -30,8 +30,7 @@ import { Links } from '../../src/sim/links.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Scheduler } from '../../src/sim/scheduler.js'
 import { SimDisk } from '../../src/sim/sim-disk.js'
-import { SimNode } from '../../src/sim/sim-env.js'
-import type { SimEnv, SimWorld } from '../../src/sim/sim-env.js'
+import { SimNode, type SimEnv, type SimWorld } from '../../src/sim/sim-env.js'
 import { SimNetwork } from '../../src/sim/sim-network.js'
 import { Trace } from '../../src/sim/trace.js'
 import type { LogBackupHost } from '../../src/logbackup/store/api.js'
@@ -204,7 +203,8 @@ export class Cluster implements SimWorld {
   /** One that is no founder joins, by way of a follower if there is one. */
   async startMember(name: string, port = 2379, lossConsent?: LossConsent): Promise<PdNode> {
     const { node, disk } = this.machine(name)
-    const [env, onFatal] = [node.boot(), this.#onFatal(node)]
+    const env = node.boot()
+    const onFatal = this.#onFatal(node)
     const raftLog = disk.openLog(env, onFatal)
     const onSuperseded = (): void => onFatal(new Error('superseded'))
     const assembly = new PdAssembly({ env, secret, hasEvents: this.shape.hasEvents === true, onSuperseded })
@@ -268,8 +268,11 @@ export class Cluster implements SimWorld {
 
   async startStore(name: string): Promise<void> {
     const { node, disk } = this.machine(name)
-    const [env, onFatal, address] = [node.boot(), this.#onFatal(node), `${name}:20160`]
-    const [raftLog, engine] = [disk.openLog(env, onFatal), disk.openEngine(env)]
+    const env = node.boot()
+    const onFatal = this.#onFatal(node)
+    const address = `${name}:20160`
+    const raftLog = disk.openLog(env, onFatal)
+    const engine = disk.openEngine(env)
     const assembly = new StoreAssembly({
       env,
       secret,

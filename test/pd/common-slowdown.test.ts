@@ -4,8 +4,7 @@ import { allEvents } from '../../src/dashboard/history.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { rounds } from '../long.js'
 import { contextOf } from '../txn/test-client.js'
-import { play } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, type Cluster } from './cluster-kit.js'
 import { elections, leaderCounts, leadershipOf, playSpread, slowLinks } from './conditions-kit.js'
 
 /** Each sets the machines for one moment of the slowdown, `ms` after its start. */

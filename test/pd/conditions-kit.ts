@@ -1,8 +1,7 @@
 /** A cluster whose three stores lead two regions each, for the tests of conditions. */
 import type { Test } from 'tap'
 import type { Leadership } from '../../src/pd/leadership.js'
-import { play } from './cluster-kit.js'
-import type { Cluster, Shape } from './cluster-kit.js'
+import { play, type Cluster, type Shape } from './cluster-kit.js'
 
 const names = ['store-1', 'store-2', 'store-3']
 

@@ -1,9 +1,7 @@
 /** Every row of src/meta/conditions.ts, on one store and on all: who leads, and what PD reports. */
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
-import { adviceFor, conditionKinds, conditionTable } from '../../src/meta/conditions.js'
-import type { ConditionKind } from '../../src/meta/conditions.js'
+import t, { type Test } from 'tap'
+import { adviceFor, conditionKinds, conditionTable, type ConditionKind } from '../../src/meta/conditions.js'
 import { logIndex } from '../../src/common/ids.js'
 import { allEvents } from '../../src/dashboard/history.js'
 import { problemLines } from '../../src/health/problem-lines.js'
@@ -17,8 +15,7 @@ import { folder, karst } from '../cli/kit.js'
 import { isLong, rounds } from '../long.js'
 import { newKeyFile } from '../security/encryption/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { play } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, type Cluster } from './cluster-kit.js'
 import { elections, leaderCounts, leadershipOf, playSpread, slowLinks } from './conditions-kit.js'
 
 const forever = 3_600_000
@@ -264,7 +261,8 @@ async function onOneStore(t: Test, c: Cluster, kind: ConditionKind): Promise<voi
 
 async function onAllStores(t: Test, c: Cluster, kind: ConditionKind): Promise<void> {
   const { strike, leaders, listed, onAll } = cases[kind]
-  const [names, before] = [[...c.stores.keys()], elections(c)]
+  const names = [...c.stores.keys()]
+  const before = elections(c)
   await strike(c, names)
   if (onAll !== 'unlisted') await mustBeReported(t, c, kind, names)
   if (onAll === 'ended') return

@@ -3,8 +3,7 @@ import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { storeId } from '../../src/common/ids.js'
 import type { Region } from '../../src/common/cluster/region.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
-import { decodeProposal, encodeProposal } from '../../src/pd/core/commands.js'
-import type { PdCommand } from '../../src/pd/core/commands.js'
+import { decodeProposal, encodeProposal, type PdCommand } from '../../src/pd/core/commands.js'
 import { IdAllocator } from '../../src/pd/core/id-allocator.js'
 import { keyBytes, keyText } from '../../src/pd/core/key-text.js'
 import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
@@ -58,7 +57,8 @@ t.test('commands round-trip, and a state from a snapshot behaves like a replayed
         const decoded = decodeProposal(bytes)
         if (!equalBytes(encodeProposal(decoded.id, decoded.command), bytes)) throw new Error('not the same command')
         if (i === cut) restored = ClusterState.decode(restored.encode())
-        const [left, right] = [replayed.apply(command), restored.apply(decoded.command)]
+        const left = replayed.apply(command)
+        const right = restored.apply(decoded.command)
         if (JSON.stringify(left) !== JSON.stringify(right)) throw new Error('different results')
       }
       if (!equalBytes(replayed.encode(), restored.encode())) throw new Error('different states')
@@ -89,7 +89,8 @@ t.test('keys as text keep every byte and the order of bytes', async t => {
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ maxLength: 40 }), (left, right) => {
       if (!equalBytes(keyBytes(keyText(left)), left)) throw new Error('bytes lost')
       const order = Buffer.compare(left, right)
-      const [a, b] = [keyText(left), keyText(right)]
+      const a = keyText(left)
+      const b = keyText(right)
       if (order !== (a < b ? -1 : a > b ? 1 : 0)) throw new Error('order lost')
     }),
   )
@@ -187,7 +188,8 @@ t.test('the region tree agrees with a list: puts, overlaps, stale heartbeats, lo
       naive.regions.map(one => one.region),
     )
     t.equal(tree.size, naive.regions.length)
-    const [low, high] = [utf8(name(10)), utf8(name(30))]
+    const low = utf8(name(10))
+    const high = utf8(name(30))
     t.same(
       tree.scan(low, high, 7).map(one => one.regionId),
       naive.regions

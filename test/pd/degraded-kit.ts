@@ -1,5 +1,4 @@
-import tap from 'tap'
-import type { Test } from 'tap'
+import tap, { type Test } from 'tap'
 import type { PdHost } from '../../src/sim/cluster/pd-host.js'
 import { threeZones } from '../client/sim-cluster.js'
 import { rounds } from '../long.js'
@@ -44,7 +43,8 @@ export class DegradedPd {
     const { cluster } = this.zones
     const waits: Promise<number>[] = []
     for (const untilMs = cluster.nowMs + ms; cluster.nowMs < untilMs; await cluster.pause(250)) {
-      const [sinceMs, above] = [cluster.nowMs, cluster.world.times.highest]
+      const sinceMs = cluster.nowMs
+      const above = cluster.world.times.highest
       const wait = pd.tso(1).then(ts => {
         cluster.world.times.granted(ts, 1, above)
         return cluster.nowMs - sinceMs

@@ -75,7 +75,8 @@ t.test('a distant cluster serves, splits and merges, and then loses its leaders'
   })
 
   await cluster.step(t, 'one election replaces a dead leader, and two voters stay in office', async t => {
-    const [store, member] = [zones.storeIndex(leaders()), zones.memberIndex(pdLeader())]
+    const store = zones.storeIndex(leaders())
+    const member = zones.memberIndex(pdLeader())
     const term = world.leaders()[0]!.term
     cluster.killStore(store)
     world.pdHosts[member]!.node.kill('by the test')

@@ -3,14 +3,23 @@ import t from 'tap'
 import { ByteReader, ByteWriter } from '../../src/common/encoding/byte-codec.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { limits } from '../../src/common/flow/limits.js'
-import { compareOf, deleteOp, etcdLimits, putKey, putOp, rangeOp, readKeys } from '../../src/pd/api.js'
-import type { EtcdMember, RequestOp, TxnRequest } from '../../src/pd/api.js'
+import {
+  compareOf,
+  deleteOp,
+  etcdLimits,
+  putKey,
+  putOp,
+  rangeOp,
+  readKeys,
+  type EtcdMember,
+  type RequestOp,
+  type TxnRequest,
+} from '../../src/pd/api.js'
 import { EtcdState } from '../../src/pd/core/etcd/etcd-state.js'
 import { checkTxn } from '../../src/pd/core/etcd/request-checks.js'
 import { proposalLimits } from '../../src/pd/etcd/proposals.js'
 import { rounds } from '../long.js'
-import { play, refusalOf } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, refusalOf, type Cluster } from './cluster-kit.js'
 
 const txn = (...success: RequestOp[]): TxnRequest => ({ compare: [], success, failure: [] })
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }
@@ -48,7 +57,9 @@ t.test('leases run out unless renewed, and get their whole TTL again from a new 
 
 t.test('no acknowledged write is lost or applied twice while leaders are cut off', t =>
   play(t, { members: 3, stores: 1 }, async cluster => {
-    const [names, acknowledged, stale] = [[...cluster.members.keys()], [] as string[], [] as string[]]
+    const names = [...cluster.members.keys()]
+    const acknowledged = [] as string[]
+    const stale = [] as string[]
     const stops = names.map(name =>
       cluster.load(async round => {
         await putKey(memberOf(cluster, name), { key: utf8(`${name}/${round}`) })
@@ -86,7 +97,8 @@ t.test('no acknowledged write is lost or applied twice while leaders are cut off
 const smallLog = { compactEntries: 20, compactKeepEntries: 2 }
 t.test('a store larger than a frame travels in a snapshot, and survives restarts', t =>
   play(t, { members: 3, stores: 1, pd: smallLog }, async cluster => {
-    const [behind, etcd] = [cluster.followers[0]!, memberOf(cluster, cluster.leader)]
+    const behind = cluster.followers[0]!
+    const etcd = memberOf(cluster, cluster.leader)
     cluster.kill(behind)
     await etcd.propose({ kind: 'grant', id: -5n, ttlSeconds: 600 })
     const put = (at: number, bytes: number) =>
@@ -148,14 +160,16 @@ t.test('history is bounded, and an encoded state equals its original', async t =
   })
   t.ok(state.txn(txn(rangeOp({ ...everything, revision: history.compactRevision }))).ok)
   state.apply({ kind: 'compact', revision: history.revision - 10n })
-  const [writer, copy] = [new ByteWriter('varint'), new EtcdState()]
+  const writer = new ByteWriter('varint')
+  const copy = new EtcdState()
   state.write(writer)
   copy.read(new ByteReader(writer.finish(), 'a test', 'varint'))
   t.same(contents(copy), contents(state))
 })
 
 t.test('a transaction may delete all keys and put one again', async t => {
-  const [state, key] = [new EtcdState(), utf8('k')]
+  const state = new EtcdState()
+  const key = utf8('k')
   state.txn(txn(putOp({ key, value: key })))
   const again = txn(deleteOp(everything), putOp({ key, ignoreValue: true, ignoreLease: true }))
   t.equal(checkTxn(again), undefined)
@@ -165,7 +179,8 @@ t.test('a transaction may delete all keys and put one again', async t => {
 
 t.test('a full store refuses what makes it grow', async t => {
   const noSpace = { error: { message: 'etcdserver: mvcc: database space exceeded' } }
-  const [large, many] = [new EtcdState(), new EtcdState()]
+  const large = new EtcdState()
+  const many = new EtcdState()
   const value = new Uint8Array(1_000_000)
   const put = (state: EtcdState, at: number, bytes = 0) =>
     state.txn(txn(putOp({ key: Uint8Array.of(at), value: value.subarray(0, bytes) })))

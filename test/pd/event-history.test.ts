@@ -9,8 +9,7 @@ import { runtimeFields } from '../../src/config/runtime-keys.js'
 import { error } from '../../src/health/events/draft.js'
 import { EventReporter } from '../../src/health/events/reporter.js'
 import type { ClusterEvent, EventQuery } from '../../src/wire/event-messages.js'
-import { play, refusalOf } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, refusalOf, type Cluster } from './cluster-kit.js'
 
 const sample = (id: number, more: Partial<ClusterEvent> = {}): ClusterEvent => ({
   id,
@@ -197,7 +196,8 @@ t.test('a report waits for PD, keeps its time, counts once, and is cut to the li
 })
 
 t.test('a flood of one kind displaces only its own, on every member alike', async t => {
-  const [whole, restored] = [new ClusterState(), { state: new ClusterState() }]
+  const whole = new ClusterState()
+  const restored = { state: new ClusterState() }
   const rare = sample(1, { kind: 'config-pd', storeId: storeId(4), node: 'h1', by: 'ops' })
   for (let round = 0; round < 30; round++) {
     const events = round === 0 ? [rare] : Array.from({ length: 100 }, (_, at) => sample(100 * round + at))

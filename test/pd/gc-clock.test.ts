@@ -1,13 +1,13 @@
 /** How PD's leader counts the life time across jumps of the TSO clock and changes of the leader. The clocks are set by hand. */
 import t from 'tap'
-import { composeTs, physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../../src/common/ids.js'
 import { defaultPdConfig } from '../../src/pd/config.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { foreignCollector } from '../../src/pd/core/gc-state.js'
 import { GcKeeper } from '../../src/pd/gc-keeper.js'
 
-const [minute, hour] = [60_000, 3_600_000]
+const minute = 60_000
+const hour = 3_600_000
 const lifeTimeMs = 48 * hour
 
 class Pd {

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { LockCleaner } from '../../src/client/lock-cleaner.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { composeTs, physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { savedSafePoint } from '../../src/gateway/pd/pd-safe-points.js'
 import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
@@ -11,10 +10,10 @@ import { publishMs, SafePointDelay } from '../../src/pd/core/safe-point-delay.js
 import type { PdNode } from '../../src/pd/pd-node.js'
 import { GcWorker } from '../../src/server/pd/gc-worker.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
-import { play, refusalOf } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, refusalOf, type Cluster } from './cluster-kit.js'
 
-const [minute, hour] = [60_000, 3_600_000]
+const minute = 60_000
+const hour = 3_600_000
 const shape = { members: 1, stores: 3, store: { gcCheckMs: 500, storeHeartbeatMs: 1_000, idleFlushMs: 1_000 } }
 const unlimited = { owner: 'gc_worker', ttlMs: Number.MAX_SAFE_INTEGER, reason: 'a service safe point' }
 
@@ -51,7 +50,8 @@ async function prewrite(
   names: readonly string[],
   lockTtl: bigint,
 ): Promise<{ startTs: Ts; primary: Uint8Array }> {
-  const [keys, startTs] = [names.map(name => utf8(`x\0\0\0${name}`)), await c.pd.tso(1)]
+  const keys = names.map(name => utf8(`x\0\0\0${name}`))
+  const startTs = await c.pd.tso(1)
   const put = {
     op: 'Put',
     value: utf8('v'),

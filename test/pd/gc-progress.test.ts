@@ -9,8 +9,7 @@ import type { RpcChannel, RpcHandlerContext } from '../../src/transport/api.js'
 import type { Requests, RpcResult } from '../../src/wire/messages.js'
 import { key, put } from '../txn/stores.js'
 import { prewriteOf } from '../txn/test-client.js'
-import { scenario } from '../txn/watch/importer.js'
-import type { Importer } from '../txn/watch/importer.js'
+import { scenario, type Importer } from '../txn/watch/importer.js'
 import { engineKey } from './cluster-kit.js'
 
 const names = Array.from({ length: 99 }, (_, at) => `k${100 + at}`)
@@ -94,7 +93,8 @@ scenario(
     const liveTs = await lock(one, 'k101', 600_000n)
     const dead = ['k145', 'k198']
     for (const name of dead) await lock(one, name, 1n)
-    const [cleaner, maxTs] = [scans.open(), await one.now()]
+    const cleaner = scans.open()
+    const maxTs = await one.now()
     for (scans.allowed of [40, 80]) await t.rejects(cleaner.clear(maxTs, 2_000))
     scans.allowed = Infinity
     t.equal((await cleaner.clear(maxTs, 20_000))?.lockVersion, liveTs)
@@ -172,7 +172,8 @@ scenario(
   async (t, one) => {
     const [{ c }, scans] = [one, await setUp(one)]
     const node = c.members.get('pd-1')!
-    const [cleaner, maxTs] = [scans.open(), await one.now()]
+    const cleaner = scans.open()
+    const maxTs = await one.now()
     const sweep = async (): Promise<Ts | undefined> => (await clearLocks(node, cleaner, maxTs)).safePoint
     scans.allowed = 60
     t.equal(await sweep(), undefined)
@@ -197,7 +198,8 @@ scenario(
     const scans = new SlowScans(one)
     const node = one.c.members.get('pd-1')!
     const requests = new GcRequests(node, scans.open)
-    const [earlierTs, safePoint] = [await one.now(), await one.now()]
+    const earlierTs = await one.now()
+    const safePoint = await one.now()
     const raise = (): Promise<RpcResult<'RaiseSafePoint'>> =>
       new Promise(resolve => requests.raise({ safePoint }, resolve, {} as RpcHandlerContext))
     await one.c.pd.setGcBarrier({ owner: 'test', ts: earlierTs, ttlMs: 1e6, reason: '' })

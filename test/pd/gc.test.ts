@@ -1,6 +1,5 @@
 import t from 'tap'
-import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, ts, type Ts } from '../../src/common/ids.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { foreignCollector, gcLimits, GcState } from '../../src/pd/core/gc-state.js'
 import type { GcStatus } from '../../src/wire/messages.js'

@@ -5,11 +5,15 @@ import { fetchRegistry, RegistryRestore } from '../../src/backup/registry.js'
 import { removeKeyspace } from '../../src/backup/remove-keyspace.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { findKeyspace } from '../../src/client/keyspace-names.js'
-import { defaultKeyspace, keyspaceChange, keyspaceRanges, keyspacesOverlapping } from '../../src/meta/keyspaces.js'
+import {
+  defaultKeyspace,
+  keyspaceChange,
+  keyspaceRanges,
+  keyspacesOverlapping,
+  type KeyspaceState,
+} from '../../src/meta/keyspaces.js'
 import { grantChange } from '../../src/meta/grants.js'
-import { Registry } from '../../src/meta/registry.js'
-import type { RegistryChange } from '../../src/meta/registry.js'
-import type { KeyspaceState } from '../../src/meta/keyspaces.js'
+import { Registry, type RegistryChange } from '../../src/meta/registry.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { allEvents } from '../../src/dashboard/history.js'
@@ -19,8 +23,7 @@ import { connectFrom } from '../../src/sim/cluster/connect-from.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { spoken } from '../../src/wire/features.js'
 import { SimLog } from '../logbackup/kit.js'
-import { play, refusalOf } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, refusalOf, type Cluster } from './cluster-kit.js'
 
 const small = { members: 1, stores: 1 }
 
@@ -90,7 +93,8 @@ t.test('a new name gets no number that has rows, deleted versions or locks, unle
 
 t.test('stores refuse a disabled keyspace, also after a restart, and serve its neighbours', t =>
   play(t, small, async c => {
-    const [shop, other] = [clientOf(c, await create(c, 'shop')), clientOf(c, 2)]
+    const shop = clientOf(c, await create(c, 'shop'))
+    const other = clientOf(c, 2)
     for (const client of [shop, other]) await fill(client)
     const watching = refusalOf(shop.watch({ prefix: '' })[Symbol.asyncIterator]().next())
     await c.sleep(500)
@@ -152,7 +156,9 @@ t.test("with a TiDB in a keyspace, GC keeps what TiDB's running statements read"
 
 t.test('a removal needs a disabled keyspace and every store, survives an interruption, and retires the number', t =>
   play(t, { members: 1, stores: 3 }, async c => {
-    const [before, shop, after] = [clientOf(c, 0), clientOf(c, await create(c, 'shop')), clientOf(c, 2)]
+    const before = clientOf(c, 0)
+    const shop = clientOf(c, await create(c, 'shop'))
+    const after = clientOf(c, 2)
     for (const client of [before, shop, after]) await fill(client)
     const link = linkOf(c)
     const [raw, txn] = keyspaceRanges(1)

@@ -4,8 +4,7 @@ import type { RaftLinks, RpcHandlerContext, RpcHandlers } from '../../src/transp
 import { ownFeatures } from '../../src/wire/features.js'
 import type { RaftEnvelope, Requests, RpcName, RpcResult } from '../../src/wire/messages.js'
 import type { PdConfig } from '../../src/pd/config.js'
-import { createPdNode } from '../../src/pd/pd-node.js'
-import type { PdNode } from '../../src/pd/pd-node.js'
+import { createPdNode, type PdNode } from '../../src/pd/pd-node.js'
 import { TestEnv, World } from '../world.js'
 
 export { TestEnv, World }

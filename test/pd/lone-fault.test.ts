@@ -1,8 +1,7 @@
 /** A leader needs a measurement of its target before it moves. That must not keep it on the one bad store of a cluster. */
 import t from 'tap'
 import { defaultStoreConfig } from '../../src/store/config.js'
-import { play } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, type Cluster } from './cluster-kit.js'
 import { leaderCounts, slowLinks } from './conditions-kit.js'
 
 const leaderOf = async (c: Cluster): Promise<string> => c.nameOf((await c.routes())[0]!.leader!.storeId)

@@ -3,7 +3,8 @@ import { KeyHistory } from '../../src/pd/core/etcd/key-history.js'
 import { RecentEvents, recentLimits } from '../../src/pd/etcd/recent-events.js'
 
 function start() {
-  const [history, recent] = [new KeyHistory(), new RecentEvents()]
+  const history = new KeyHistory()
+  const recent = new RecentEvents()
   const put = (value: Uint8Array, nowMs: number): void => {
     history.append({
       key: Uint8Array.of(1),

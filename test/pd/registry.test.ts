@@ -2,16 +2,14 @@ import t from 'tap'
 import { grantChange, grantsOf } from '../../src/meta/grants.js'
 import { guardedSince } from '../../src/meta/guards.js'
 import { firstHistory, historyChange } from '../../src/meta/histories.js'
-import { Registry, registryLengthMax } from '../../src/meta/registry.js'
-import type { RegistryChange } from '../../src/meta/registry.js'
+import { Registry, registryLengthMax, type RegistryChange } from '../../src/meta/registry.js'
 import { ok } from '../../src/common/result.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { rebuiltRegistry } from '../../src/pd/core/registry-restore.js'
 import { RestoreService } from '../../src/tenancy/pd/restore-service.js'
 import type { RpcHandlerContext } from '../../src/transport/api.js'
 import type { RpcResult } from '../../src/wire/messages.js'
-import { play } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, type Cluster } from './cluster-kit.js'
 
 const entry = (key: string, value?: string): RegistryChange => ({ table: 'keyspaces', key, value })
 const change = (c: Cluster, ...changes: RegistryChange[]) =>
@@ -21,7 +19,8 @@ const copyOf = (c: Cluster, store: string): Registry => c.storeAssemblies.get(st
 t.test('a copy catches up by the changes, or by the whole registry if it is far behind', async t => {
   const registry = new Registry()
   registry.apply([entry('a', '1'), entry('b', '2')])
-  const [near, far] = [Registry.decode(registry.encode()), Registry.decode(registry.encode())]
+  const near = Registry.decode(registry.encode())
+  const far = Registry.decode(registry.encode())
   for (let at = 0; at < 1_100; at++) {
     registry.apply([entry('a', String(at)), entry('b')])
     if (at % 100 === 99) t.equal(near.updated(registry.encode(near.revision)), near)

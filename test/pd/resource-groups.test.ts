@@ -3,8 +3,7 @@ import t from 'tap'
 import { isBackground, noResourceControl, weightOf } from '../../src/meta/resource-control.js'
 import { settingsIn } from '../../src/kvproto/group-settings.js'
 import { defaultGroup, groupCodec } from '../../src/kvproto/resource-groups.js'
-import { play } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, type Cluster } from './cluster-kit.js'
 import { configure, leaderOf, putGroup } from './resource-groups-kit.js'
 
 const granted = async (c: Cluster, client = 'tidb'): Promise<Record<string, number>> => {

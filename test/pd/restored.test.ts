@@ -1,13 +1,11 @@
 /** PD is started on an old copy of its data. Real nodes in virtual time. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { LogStateKind } from '../../src/engine/api.js'
 import { ClusterState } from '../../src/pd/core/cluster-state.js'
 import { EpochHistory, epochsMax } from '../../src/pd/core/regions/epoch-history.js'
 import { pdRegionId } from '../../src/pd/group/raft-storage.js'
 import { logIndex } from '../../src/common/ids.js'
-import { engineKey, play, refusalOf } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { engineKey, play, refusalOf, type Cluster } from './cluster-kit.js'
 
 const shape = { members: 1, stores: 3 }
 const storeNames = ['store-1', 'store-2', 'store-3']

@@ -1,6 +1,5 @@
 /** A PD member that starts from, or resumes as, an earlier copy of itself. Real nodes in virtual time. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { regionId } from '../../src/common/ids.js'
 import { PdIdentityKeeper } from '../../src/datadir/pd-identity.js'
 import { SyncCount } from '../../src/datadir/sync-count.js'
@@ -8,8 +7,7 @@ import { LogStateKind } from '../../src/engine/api.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { ownFeatures, spoken } from '../../src/wire/features.js'
 import type { Hello } from '../../src/wire/messages.js'
-import { play, refusalOf, secret } from './cluster-kit.js'
-import type { Cluster, Shape } from './cluster-kit.js'
+import { play, refusalOf, secret, type Cluster, type Shape } from './cluster-kit.js'
 
 const refused =
   /PD member pd-\d is an earlier copy of itself.*newest folder.*member replace pd-\d.*recover-pd.*--accept-data-loss/
@@ -285,7 +283,8 @@ test('an idle member reports its TSO windows only twice a minute, which exposes 
   await c.sleep(10_000)
   const revert = copyOf(c, reverted)
   const { disk } = c.machine('store-1')
-  let [saves, last] = [0, '']
+  let saves = 0
+  let last = ''
   for (let step = 0; step < 600; step++) {
     const now = String(disk.durable.state(regionId(0), LogStateKind.Witnessed))
     if (step > 0 && now !== last) saves++

@@ -6,7 +6,8 @@ import { SnapshotSender } from '../../src/pd/group/snapshot-pieces.js'
 import { envelopes } from '../wire/samples.js'
 
 void t.test('an etcd proposal times out only once nothing moves', async t => {
-  const [clock, results] = [{ nowMs: 0 }, [] as boolean[]]
+  const clock = { nowMs: 0 }
+  const results = [] as boolean[]
   const proposals = new Proposals({ monotonicMs: () => clock.nowMs, wallMs: () => 0 }, () => ({ sequence: 1, term: 1 }))
   const command: EtcdCommand = { kind: 'expire', id: 1n, stamp: 1 }
   proposals.add(command, 1 << 20, result => {

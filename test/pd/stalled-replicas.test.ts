@@ -4,8 +4,7 @@ import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { StorageError } from '../../src/common/errors.js'
 import { logIndex, regionId } from '../../src/common/ids.js'
 import type { HealthProblem, StoreStats } from '../../src/wire/messages.js'
-import { play, refusalOf } from './cluster-kit.js'
-import type { Cluster } from './cluster-kit.js'
+import { play, refusalOf, type Cluster } from './cluster-kit.js'
 import { rebuildLeader, stallIngest } from './replica-faults.js'
 
 const stalls = async (c: Cluster): Promise<HealthProblem[]> =>
@@ -105,7 +104,8 @@ t.test('the replicas beyond the listed ones are counted, and the report of a sil
       stalledMs: 0,
       advice: '',
     }
-    const [store, id] = [c.stores.get('store-1')!, c.storeIds.get('store-1')!]
+    const store = c.stores.get('store-1')!
+    const id = c.storeIds.get('store-1')!
     const stats = store.stats.bind(store)
     const reporting = async (source: string, conditions: StoreStats['conditions'] = []): Promise<HealthProblem[]> => {
       const stalledReplicas = [{ ...replica, reason: 'a reason', source }]

@@ -18,7 +18,9 @@ for (const count of [3, 30]) {
     const put = (meta: StoreMeta): unknown =>
       mustOk(group, 'PutStore', { store: meta, force: false, incarnation: 0, previous: [] })
     for (let at = 0; at < count; at++) put(store(first + at))
-    let [sent, known, isOldPd] = [0, [] as readonly StoreMeta[], false]
+    let sent = 0
+    let known = [] as readonly StoreMeta[]
+    let isOldPd = false
     const storeHeartbeat: PdClient['storeHeartbeat'] = async (
       stats,
       _incarnation,

@@ -1,6 +1,5 @@
 /** PD's token bucket against a model of TiDB's controller (PD's client/resource_group/controller: limiter.go and controller.go). */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { clientsPerGroupMax, TokenBucket } from '../../src/pd/core/token-bucket.js'
 
 const stepMs = 10
@@ -212,7 +211,8 @@ t.test('a changed limit applies within seconds', async t => {
 })
 
 t.test('false reports and countless clients leave every grant positive and bounded', async t => {
-  const [bucket, limit] = [new TokenBucket(), { rate: 100, burst: 100 }]
+  const bucket = new TokenBucket()
+  const limit = { rate: 100, burst: 100 }
   const huge = { wanted: Number.MAX_SAFE_INTEGER, consumed: Number.MAX_SAFE_INTEGER }
   const grants = Array.from({ length: clientsPerGroupMax + 10 }, (_, at) => bucket.request(`${at}`, huge, limit, at))
   t.ok(grants.every(({ tokens, burst }) => tokens >= 0.1 / clientsPerGroupMax - 1e-12 && tokens <= 0.1 && burst >= 1))

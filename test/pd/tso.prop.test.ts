@@ -1,10 +1,8 @@
 import t from 'tap'
-import { logicalMax, TsoOracle } from '../../src/pd/core/tso.js'
-import type { TsoBatch, TsoNow } from '../../src/pd/core/tso.js'
+import { logicalMax, TsoOracle, type TsoBatch, type TsoNow } from '../../src/pd/core/tso.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'
-import { Group, World, ask, mustOk } from './kit.js'
-import type { Member } from './kit.js'
+import { Group, World, ask, mustOk, type Member } from './kit.js'
 import { seededRandom } from '../../src/verify/random.js'
 
 const config = { saveIntervalMs: 3_000, forwardJumpMsMax: 1_000 }

@@ -139,7 +139,8 @@ t.test('no event examines more regions than a slice, and none in full that is so
     if (!isSound) for (const region of model.regions) model.groups.change(region, { pending: region.peers.slice(2) })
     model.run(1_000)
     const recounts = t.capture(health, 'recount', health.recount)
-    const [from, untilMs] = [scheduler.work.checks, model.time.now + 3_000]
+    const from = scheduler.work.checks
+    const untilMs = model.time.now + 3_000
     model.steer('pause', 'balance-region')
     const seen: number[] = []
     while (model.time.step(untilMs)) seen.push(recounts().length)
@@ -303,7 +304,8 @@ t.test('a replica that is down and behind counts as pending too, as in 0.6.0', a
 })
 
 t.test('the census hears of a region that is gone when a new leader takes over its inherited tree', async t => {
-  const [confirmed, inherited] = [new RegionTree(), new RegionTree()]
+  const confirmed = new RegionTree()
+  const inherited = new RegionTree()
   const merged = beat({ id: 1, version: 5, peers: [peer(11, 1)] })
   inherited.putHeartbeat(merged)
   const env = new TestEnv(new World(1), 'pd')

@@ -5,7 +5,8 @@ import { threeZones } from '../client/sim-cluster.js'
 import { Zones, zoneRules } from './zones-kit.js'
 
 /** The long run has the default settings. Stores learn of new rules from a heartbeat. */
-const [stableMs, storeHeartbeatMs] = [rounds(4_000, 10_000), rounds(1_000, 5_000)]
+const stableMs = rounds(4_000, 10_000)
+const storeHeartbeatMs = rounds(1_000, 5_000)
 const zones = await Zones.start(
   {
     geo: { ...threeZones(), stores: ['c', 'b', 'a', 'a'], members: ['c', 'b', 'a'] },

@@ -3,8 +3,7 @@ import type { StoreId } from '../../src/common/ids.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import type { StoreHost } from '../../src/sim/cluster/store-host.js'
-import { SimCluster } from '../client/sim-cluster.js'
-import type { SimClusterOptions } from '../client/sim-cluster.js'
+import { SimCluster, type SimClusterOptions } from '../client/sim-cluster.js'
 
 const lookMs = 50
 
@@ -116,7 +115,8 @@ export class Zones {
   async split(...keys: readonly string[]): Promise<void> {
     const { world } = this.cluster
     for (const key of keys) {
-      const [engineKey, before] = [engineKeyOf(wireKeyOfText(0, key)), world.leaders().length]
+      const engineKey = engineKeyOf(wireKeyOfText(0, key))
+      const before = world.leaders().length
       const { regionId } = (await this.pd.getRegion(engineKey))!.region
       await this.pd.addOperator({ kind: 'splitRegion', regionId, epoch: { confVer: 0, version: 0 }, keys: [engineKey] })
       await this.until(`a split at ${key}`, () => world.leaders().length > before)

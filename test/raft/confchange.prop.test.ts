@@ -1,21 +1,19 @@
 // Laws of membership: one by one equals jointly, and what was restored is what was saved.
 import t from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { Changer, membershipHolds } from '../../src/raft/confchange/changer.js'
-import type { ChangeResult, Membership } from '../../src/raft/confchange/changer.js'
+import { Changer, membershipHolds, type ChangeResult, type Membership } from '../../src/raft/confchange/changer.js'
 import {
   decodeConfChange,
   describeChanges,
   encodeConfChange,
   encodeConfChangeV2,
   parseChanges,
+  type ConfChangeSingle,
 } from '../../src/raft/confchange/conf-change.js'
-import type { ConfChangeSingle } from '../../src/raft/confchange/conf-change.js'
 import { restoreMembership, sameConfState } from '../../src/raft/confchange/restore.js'
 import { asNode } from '../../src/raft/numbers.js'
 import { ProgressTracker, describeTrackerConfig, emptyTrackerConfig } from '../../src/raft/tracker/tracker.js'
-import { EntryType } from '../../src/raft/types.js'
-import type { ConfState } from '../../src/raft/types.js'
+import { EntryType, type ConfState } from '../../src/raft/types.js'
 import { fc } from '../fast-check.js'
 import { describeMember } from './replay/confchange-cases.js'
 import { rounds } from '../long.js'

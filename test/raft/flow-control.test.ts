@@ -3,8 +3,7 @@ import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { entryBytes, message } from '../../src/raft/message.js'
 import { RawNode } from '../../src/raft/raw-node.js'
-import { TestNode, hardState, proposal, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { TestNode, hardState, proposal, type, type NodeOptions } from './node.js'
 
 function streaming(options: NodeOptions): TestNode {
   const node = new TestNode(1, { voters: [1, 2], ...options }).makeLeader()

@@ -1,13 +1,11 @@
 // Handing leadership over (Ongaro §3.10).
 import t from 'tap'
-import { TestNetwork, TestNode, confState, snapshotAt, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { TestNetwork, TestNode, confState, snapshotAt, type, type NodeOptions } from './node.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
 import { encodeConfChange } from '../../src/raft/confchange/conf-change.js'
 import { campaignTransferContext, entry, noNode } from '../../src/raft/message.js'
 import { asNode } from '../../src/raft/numbers.js'
-import { EntryType } from '../../src/raft/types.js'
-import type { Message } from '../../src/raft/types.js'
+import { EntryType, type Message } from '../../src/raft/types.js'
 
 function led(options: NodeOptions = {}): TestNetwork {
   const network = TestNetwork.of(3, options)

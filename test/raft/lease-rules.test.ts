@@ -1,18 +1,15 @@
 // The safety rules of vote guards, promises and leader leases, one at a time. Each of test/plants/lease-rule-* removes one.
 import t from 'tap'
 import { Driver } from '../../src/raft/driver.js'
-import { message } from '../../src/raft/message.js'
-import type { MessageFields } from '../../src/raft/message.js'
+import { message, type MessageFields } from '../../src/raft/message.js'
 import { asIndex, asNode, asTerm } from '../../src/raft/numbers.js'
 import { endPromise, promise } from '../../src/raft/raft-promise.js'
 import { Lease, ReadRounds } from '../../src/raft/read-rounds.js'
-import { raftTiming } from '../../src/raft/timing.js'
-import type { TimingSettings } from '../../src/raft/timing.js'
+import { raftTiming, type TimingSettings } from '../../src/raft/timing.js'
 import type { GuardRecord } from '../../src/raft/types.js'
 import { VoteGuard } from '../../src/raft/vote-guard.js'
 import { TestEnv } from '../world.js'
-import { TestNode, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { TestNode, type, type NodeOptions } from './node.js'
 
 const usual: TimingSettings = { tickMs: 100, heartbeatTicks: 2, electionTicks: 10, leaseTicks: 7, leaseMs: 500 }
 const slow: TimingSettings = { ...usual, electionTicks: 100, leaseTicks: 70, leaseMs: 5_000 }

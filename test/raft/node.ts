@@ -1,18 +1,23 @@
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { ConfChangeSingle } from '../../src/raft/confchange/conf-change.js'
 import { MemoryStorage } from '../../src/raft/memory-storage.js'
-import { entry, entriesBytes, message } from '../../src/raft/message.js'
-import type { MessageFields } from '../../src/raft/message.js'
+import { entry, entriesBytes, message, type MessageFields } from '../../src/raft/message.js'
 import { asIndex, asNode, asTerm } from '../../src/raft/numbers.js'
 import { applyConfChange } from '../../src/raft/raft-confchange.js'
-import { Raft } from '../../src/raft/raft.js'
-import type { StepResult } from '../../src/raft/raft.js'
+import { Raft, type StepResult } from '../../src/raft/raft.js'
 import { startLeading } from '../../src/raft/raft-election.js'
 import { appliedSnapshot, appliedTo, step, tick } from '../../src/raft/raft-step.js'
 import type { RaftConfig } from '../../src/raft/config.js'
 import type { Progress } from '../../src/raft/tracker/progress.js'
-import { EntryType, MessageType } from '../../src/raft/types.js'
-import type { ConfState, Entry, HardState, Message, RaftSnapshot } from '../../src/raft/types.js'
+import {
+  EntryType,
+  MessageType,
+  type ConfState,
+  type Entry,
+  type HardState,
+  type Message,
+  type RaftSnapshot,
+} from '../../src/raft/types.js'
 import { seededRandom } from './random.js'
 
 export const type = MessageType

@@ -1,11 +1,9 @@
 // Messages from outside may be anything: no node ends by one, and none leaves a log behind from which it cannot start.
 import t from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { entry, localAppendThread, message } from '../../src/raft/message.js'
-import type { MessageFields } from '../../src/raft/message.js'
+import { entry, localAppendThread, message, type MessageFields } from '../../src/raft/message.js'
 import { RawNode } from '../../src/raft/raw-node.js'
-import { EntryType } from '../../src/raft/types.js'
-import type { Entry, RaftSnapshot } from '../../src/raft/types.js'
+import { EntryType, type Entry, type RaftSnapshot } from '../../src/raft/types.js'
 import { fc } from '../fast-check.js'
 import { rounds } from '../long.js'
 import { TestNode, confState, snapshotAt, type } from './node.js'

@@ -11,18 +11,16 @@ import { describeConfState } from '../../src/raft/describe.js'
 import type { MemoryStorage } from '../../src/raft/memory-storage.js'
 import { localAppendThread, localApplyThread, message } from '../../src/raft/message.js'
 import { asNode } from '../../src/raft/numbers.js'
-import { RawNode } from '../../src/raft/raw-node.js'
-import type {
-  ConfChange,
-  ConfChangeSingle,
-  ConfChangeTransition,
-  ConfChangeV2,
-  Ready,
+import {
+  RawNode,
+  type ConfChange,
+  type ConfChangeSingle,
+  type ConfChangeTransition,
+  type ConfChangeV2,
+  type Ready,
 } from '../../src/raft/raw-node.js'
-import { EntryType } from '../../src/raft/types.js'
-import type { ConfState, Entry, Message } from '../../src/raft/types.js'
-import { TestNode, confState, entriesFrom, snapshotAt, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { EntryType, type ConfState, type Entry, type Message } from '../../src/raft/types.js'
+import { TestNode, confState, entriesFrom, snapshotAt, type, type NodeOptions } from './node.js'
 
 interface Driven {
   readonly node: RawNode

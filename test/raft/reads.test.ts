@@ -1,8 +1,7 @@
 // Linearizable reads (Ongaro §6.4): by a round of heartbeats, or by the lease of checkQuorum.
 import t from 'tap'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
-import { TestNetwork, TestNode, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { TestNetwork, TestNode, type, type NodeOptions } from './node.js'
 import { step } from '../../src/raft/raft-step.js'
 
 function group(options: NodeOptions = {}): TestNetwork {

@@ -1,7 +1,6 @@
 // Appends, acknowledgements and the commit index.
 import t from 'tap'
-import { TestNetwork, TestNode, brief, entriesFrom, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { TestNetwork, TestNode, brief, entriesFrom, type, type NodeOptions } from './node.js'
 import { seededRandom } from './random.js'
 import type { Message } from '../../src/raft/types.js'
 import { startLeading } from '../../src/raft/raft-election.js'

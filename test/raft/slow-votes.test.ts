@@ -132,7 +132,8 @@ function elect(cause: string, syncs: readonly (readonly [number, number])[], rou
   if (leader !== undefined) world.runFor(500)
   for (const [at, [leastMs, mostMs]] of syncs.entries())
     group[at]!.syncMs = () => leastMs + world.below(mostMs - leastMs + 1)
-  const [sinceMs, others] = [world.nowMs, group.filter(one => one !== leader)]
+  const sinceMs = world.nowMs
+  const others = group.filter(one => one !== leader)
   const term = leader?.driver.node.term ?? 0
   if (leader === undefined) for (const { driver, env } of group) driver.campaignEarly(env.random.below(5))
   else if (cause !== busyTransfer) causes[cause]!(leader, others)

@@ -1,7 +1,6 @@
 // A follower that the log no longer reaches.
 import t from 'tap'
-import { TestNetwork, TestNode, confState, entriesFrom, snapshotAt, type } from './node.js'
-import type { NodeOptions } from './node.js'
+import { TestNetwork, TestNode, confState, entriesFrom, snapshotAt, type, type NodeOptions } from './node.js'
 import type { ConfState } from '../../src/raft/types.js'
 import { asNode } from '../../src/raft/numbers.js'
 

@@ -1,8 +1,7 @@
 // Raft's timers are tick numbers: whoever has many groups calls tick() when one is due, and nothing is different from calling it each time.
 import t from 'tap'
 import { message } from '../../src/raft/message.js'
-import { RawNode } from '../../src/raft/raw-node.js'
-import type { Ready } from '../../src/raft/raw-node.js'
+import { RawNode, type Ready } from '../../src/raft/raw-node.js'
 import { TickCount } from '../../src/raft/ticks.js'
 import type { MemoryStorage } from '../../src/raft/memory-storage.js'
 import { fc } from '../fast-check.js'

@@ -61,7 +61,8 @@ t.test('laws of the key codec', async t => {
   t.pass('decode is the inverse of encode, and both are memcomparable')
   await fc.assert(
     fc.property(bytes, bytes, (left, right) => {
-      const [a, b] = [engineKeyOf(wireKey(1, left)), engineKeyOf(wireKey(1, right))]
+      const a = engineKeyOf(wireKey(1, left))
+      const b = engineKeyOf(wireKey(1, right))
       const after = afterKey(a)
       return (
         sign(compareBytes(a, b)) === sign(compareBytes(left, right)) &&

@@ -8,8 +8,8 @@ import {
   rawEvaluator,
   writeCasOperand,
   writePutTtlOperand,
+  type CasOperand,
 } from '../../src/rawkv/evaluator.js'
-import type { CasOperand } from '../../src/rawkv/evaluator.js'
 import { ApplyOp } from '../../src/store/api.js'
 import { fc } from '../fast-check.js'
 

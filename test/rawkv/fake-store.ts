@@ -1,32 +1,28 @@
 import type { ServerError, StorageError } from '../../src/common/errors.js'
-import { compareBytes } from '../../src/common/encoding/bytes.js'
+import { compareBytes, toHex } from '../../src/common/encoding/bytes.js'
 import type { PackedKeys } from '../../src/common/encoding/packed-keys.js'
-import { regionContains, regionCovers, sameEpoch } from '../../src/common/cluster/region.js'
-import { logIndex, term } from '../../src/common/ids.js'
-import type { LogIndex, RegionId } from '../../src/common/ids.js'
+import { regionContains, regionCovers, sameEpoch, type Region } from '../../src/common/cluster/region.js'
+import { logIndex, term, type LogIndex, type RegionId } from '../../src/common/ids.js'
 import type { RequestRange } from '../../src/common/keys/request-range.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
-import type { Region } from '../../src/common/cluster/region.js'
-import { err, ok } from '../../src/common/result.js'
-import type { Result } from '../../src/common/result.js'
-import { BatchOp, wholeValue } from '../../src/engine/api.js'
+import { err, ok, type Result } from '../../src/common/result.js'
+import {
+  BatchOp,
+  wholeValue,
+  type Cf,
+  type EngineReader,
+  type Hot,
+  type PendingRead,
+  type ReadDone,
+  type Row,
+  type ScanOptions,
+  type ScanPage,
+  type ValuesPage,
+} from '../../src/engine/api.js'
 import { Lent } from '../../src/engine/mem-reader.js'
 import { Page } from '../../src/engine/pages.js'
-import { noIngests } from '../../src/meta/files/ingest-history.js'
-import type { IngestHistory } from '../../src/meta/files/ingest-history.js'
-import type {
-  Cf,
-  EngineReader,
-  Hot,
-  PendingRead,
-  ReadDone,
-  Row,
-  ScanOptions,
-  ScanPage,
-  ValuesPage,
-} from '../../src/engine/api.js'
+import { noIngests, type IngestHistory } from '../../src/meta/files/ingest-history.js'
 import { rawEvaluator } from '../../src/rawkv/evaluator.js'
-import { toHex } from '../../src/common/encoding/bytes.js'
 import type { PointRead, RegionStore, RegionView } from '../../src/store/api.js'
 import type { RequestContext } from '../../src/wire/messages.js'
 

@@ -34,7 +34,8 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
       throw error
     },
   })
-  const [live, expired] = [storedValue(utf8('v'), 0), storedValue(utf8('v'), 1)]
+  const live = storedValue(utf8('v'), 0)
+  const expired = storedValue(utf8('v'), 1)
   const writer = new BatchWriter()
   for (const kind of ['expired', 'deleted']) {
     for (const edge of ['a', 'z']) writer.put(Cf.Default, engineKeyOf(wire(`${kind}/${edge}`)), live)
@@ -87,7 +88,8 @@ t.test(`limit 1 behind ${count} expired or deleted rows`, async t => {
         ['', 'y', true, ['a']],
         ['b', 'y', false, []],
       ] as const) {
-        const [before, fromMs] = [await views(), process.uptime() * 1_000]
+        const before = await views()
+        const fromMs = process.uptime() * 1_000
         const name = `${kind}, ${scan.name}, ${reverse ? 'reverse' : 'forward'} to ${found[0] ?? 'the end'}`
         t.same(
           await scan(`${kind}/${start}`, `${kind}/${end}`, reverse),

@@ -5,8 +5,7 @@ import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { engineKey, play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { engineKey, play, type Cluster } from '../pd/cluster-kit.js'
 
 const names = ['store-1', 'store-2', 'store-3']
 const delayMs = 60_000
@@ -22,7 +21,8 @@ const problems = async (c: Cluster): Promise<string[]> =>
 async function ingest(c: Cluster): Promise<string> {
   const { region, leader } = (await c.pd.getRegion(engineKey('k')))!
   const context = { regionId: region.regionId, epoch: region.epoch, peerId: leader!.peerId, timeoutMs: 10_000 }
-  const [name, fileId] = [c.nameOf(leader!.storeId), new Uint8Array(16)]
+  const name = c.nameOf(leader!.storeId)
+  const fileId = new Uint8Array(16)
   const rows = PackedRows.of([{ key: utf8('r\0\0\0k'), value: storedValue(utf8('v'), 0) }])
   const request = { context, fileId, sequence: 0, commitTs: tsZero, rows, isDelete: emptyBytes, isLast: true }
   await c.channel(`${name}:20160`).call('StageRows', request, context)

@@ -1,8 +1,7 @@
 /** What `recover-pd` and unsafe recovery hold and do when they survey many stores. */
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
-import { planRecovery } from '../../src/pd/core/recovery-plan.js'
-import type { RecoverySurvey } from '../../src/pd/core/recovery-plan.js'
+import { planRecovery, type RecoverySurvey } from '../../src/pd/core/recovery-plan.js'
 import { KeyCover } from '../../src/pd/core/regions/key-cover.js'
 import { RegionTree } from '../../src/pd/core/regions/region-tree.js'
 import { surveyStores } from '../../src/recovery/pd-rebuild.js'

@@ -1,14 +1,12 @@
 import t from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, ts } from '../../src/common/ids.js'
-import { Cf } from '../../src/engine/api.js'
-import type { Row } from '../../src/engine/api.js'
+import { Cf, type Row } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
 import { storedValue } from '../../src/rawkv/codec.js'
 import type { ReplicaVerdict } from '../../src/wire/maintenance-messages.js'
-import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { engineKey, play, refusalOf, type Cluster } from '../pd/cluster-kit.js'
 
 /** None: it was refused. */
 async function check(c: Cluster, key = engineKey('a')): Promise<readonly ReplicaVerdict[]> {

@@ -3,11 +3,9 @@ import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { storeId } from '../../src/common/ids.js'
 import { decodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { Cf } from '../../src/engine/api.js'
-import { UnsafeRecovery } from '../../src/recovery/unsafe-recovery.js'
-import type { RecoveryOptions, RecoveryReport } from '../../src/recovery/unsafe-recovery.js'
+import { UnsafeRecovery, type RecoveryOptions, type RecoveryReport } from '../../src/recovery/unsafe-recovery.js'
 import { rounds } from '../long.js'
-import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../pd/cluster-kit.js'
+import { engineKey, play, refusalOf, type Cluster, type Shape } from '../pd/cluster-kit.js'
 
 const shapeOf = (stores: number, more: Partial<Shape> = {}): Shape => ({
   members: 1,

@@ -12,7 +12,8 @@ import { buildRelease, currentRoot, floorCommit } from './releases.js'
 
 t.test('the calls of the client work against the servers of the previous release', async t => {
   const home = folder(t)
-  const [client, program] = [join(home, 'client.mjs'), join(home, 'calls.cjs')]
+  const client = join(home, 'client.mjs')
+  const program = join(home, 'calls.cjs')
   writeFileSync(client, (await bundleClient()).code)
   await build({
     entryPoints: [join(currentRoot, 'scripts/package/consumer/client-calls.mts')],

@@ -2,8 +2,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { parseTopology } from '../../src/deploy/topology.js'
 import { isBelowFloor } from '../../src/deploy/floor.js'
 import { ClusterFolder } from '../../src/deploy/folder.js'
@@ -16,8 +15,7 @@ import { unpack } from './archive.js'
 import type { RecordedHosts } from './data-cluster.js'
 import { runCli } from './nodes.js'
 import { setClock } from './recorded-time.js'
-import { currentRoot, releasesSince } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { currentRoot, releasesSince, type ReleaseName } from './releases.js'
 
 const next = packageOf('99.0.0-1')
 const yearMs = 365 * 86_400_000

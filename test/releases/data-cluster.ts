@@ -7,8 +7,7 @@ import type * as operations from '../../src/deploy/operations.js'
 import type * as models from '../deploy/model.js'
 import type * as servicesModels from '../deploy/services-model.js'
 import { pack } from './archive.js'
-import { isSince, manifestOf, moduleOf } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { isSince, manifestOf, moduleOf, type ReleaseName } from './releases.js'
 
 /** hosts.json: what the deployment left on the hosts. */
 export interface RecordedHosts {
@@ -40,7 +39,8 @@ export async function recordClusterFolder(release: ReleaseName, root: string, ho
     : Model
   const { ClusterFolder } = await load<typeof folders>(`src/${module}/folder.js`)
   const { deploy } = await load<typeof operations>(`src/${module}/operations.js`)
-  const [model, version] = [new Hosts(join(home, 'karst-cluster'), 3, true), `${manifestOf(root).version}-1`]
+  const model = new Hosts(join(home, 'karst-cluster'), 3, true)
+  const version = `${manifestOf(root).version}-1`
   const run = (): Promise<boolean> =>
     deploy({ ...model.session, folder: new ClusterFolder(model.path) }, packageOf(version), [])
   model.edit(withAllKeys)

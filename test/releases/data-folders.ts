@@ -8,10 +8,8 @@ import { pack } from './archive.js'
 import { stageFiles } from './data-staged.js'
 import { writeEtcdKeys, writeTidbDatabase } from './data-tikv.js'
 import { Nodes, pinnedNodeOf } from './nodes.js'
-import { isSince, libraryOf, releases } from './releases.js'
-import type { ReleaseName } from './releases.js'
-import { contentsOf, otherKeyspace } from './stored-contents.js'
-import type { Contents, Rows } from './stored-contents.js'
+import { isSince, libraryOf, releases, type ReleaseName } from './releases.js'
+import { contentsOf, otherKeyspace, type Contents, type Rows } from './stored-contents.js'
 
 /** One PD member and one store, at the ports that the folders remember. They lie below the range that other tests draw from. */
 export const planNodes = (release: ReleaseName, home: string, node = process.execPath): Promise<Nodes> =>
@@ -55,7 +53,8 @@ export const expected = {
 export async function writeRows(root: string, nodes: Nodes, phase: Phase): Promise<void> {
   const { connect } = await libraryOf(root)
   const options = { pd: [...nodes.pdAddresses], timeoutMs: patienceMs }
-  const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
+  const client = await connect(options)
+  const other = await connect({ ...options, keyspace: otherKeyspace })
   const { raw } = client
   await raw.batchPut([...rowsOf('m', 10, phase), ...rowsOf('z', 30, phase)])
   if (phase === 'first') {

@@ -14,10 +14,8 @@ import { writeRows } from './data-folders.js'
 import { readStagedRows, stageFiles } from './data-staged.js'
 import { writeEtcdKeys } from './data-tikv.js'
 import { encryptionSettings, Nodes, pinnedNodeOf, setFlags, writeMasterKey } from './nodes.js'
-import { isSince, libraryOf } from './releases.js'
-import type { ReleaseName } from './releases.js'
-import { contentsOf } from './stored-contents.js'
-import type { Contents, Rows } from './stored-contents.js'
+import { isSince, libraryOf, type ReleaseName } from './releases.js'
+import { contentsOf, type Contents, type Rows } from './stored-contents.js'
 
 export const loggedKinds = ['continuous', 'encrypted'] as const
 export type LoggedKind = (typeof loggedKinds)[number]
@@ -63,7 +61,9 @@ export async function recordLoggedCluster(
     storeArgs: ['--labels', 'zone=a', '--set', 'storage.reserve-space=0B', ...encryption],
     ...(kind === 'encrypted' && isSince(release, '2f1d7745') && { node: pinnedNodeOf(root) }),
   })
-  const [library, cli, pd] = [await libraryOf(root), new CliSession(root, home), nodes.pdAddresses[0]!]
+  const library = await libraryOf(root)
+  const cli = new CliSession(root, home)
+  const pd = nodes.pdAddresses[0]!
   const karst = async <T>(...args: string[]): Promise<T> =>
     JSON.parse(await cli.mustRun([...args, '--pd', pd, '--json'])) as T
   let client: KarstClient | undefined

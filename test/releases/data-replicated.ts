@@ -26,12 +26,9 @@ import { writeRows } from './data-folders.js'
 import { location } from './data-logged.js'
 import { createAuthority, roleSettings, tlsFlags } from './data-tenants.js'
 import { writeEtcdKeys } from './data-tikv.js'
-import { encryptionSettings, Nodes, setFlags, writeMasterKey } from './nodes.js'
-import type { Node } from './nodes.js'
-import { isSince, libraryOf } from './releases.js'
-import type { ReleaseName } from './releases.js'
-import { etcdKeysOf } from './stored-contents.js'
-import type { EtcdKey } from './stored-contents.js'
+import { encryptionSettings, Nodes, setFlags, writeMasterKey, type Node } from './nodes.js'
+import { isSince, libraryOf, type ReleaseName } from './releases.js'
+import { etcdKeysOf, type EtcdKey } from './stored-contents.js'
 
 /** The releases that have this recording. */
 export const replicatedReleases: readonly ReleaseName[] = ['f6f19e09', '2f1d7745', '4a1f4840']
@@ -134,7 +131,8 @@ async function fillLog(nodes: Nodes, lastIndex: number): Promise<void> {
 }
 
 export async function recordReplicas(release: ReleaseName, root: string, home: string): Promise<void> {
-  const [isLogged, isWriteOnce] = [hasTenantsAndLog(release), isSince(release, '4a1f4840')]
+  const isLogged = hasTenantsAndLog(release)
+  const isWriteOnce = isSince(release, '4a1f4840')
   const encryption = isLogged ? setFlags(encryptionSettings(writeMasterKey(home))) : []
   const nodes = await Nodes.plan(home, {
     pd: 3,
@@ -142,7 +140,9 @@ export async function recordReplicas(release: ReleaseName, root: string, home: s
     pdArgs: ['--set', 'schedule.merge-schedule-limit=0', ...encryption],
     storeArgs: ['--set', 'storage.reserve-space=0B', ...encryption],
   })
-  const [library, cli, pd] = [await libraryOf(root), new CliSession(root, home), [...nodes.pdAddresses]]
+  const library = await libraryOf(root)
+  const cli = new CliSession(root, home)
+  const pd = [...nodes.pdAddresses]
   const karst = async <T = RecordedReplicas>(line: string, ...flags: string[]): Promise<T> =>
     JSON.parse(await cli.mustRun([...line.split(' '), ...flags, '--pd', pd.join(), '--json'])) as T
   const clients: KarstClient[] = []

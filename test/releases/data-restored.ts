@@ -11,8 +11,7 @@ import { CliSession } from '../cli/cli-session.js'
 import { pack } from './archive.js'
 import { productOf, products, watchFirstJob } from './data-tenants.js'
 import { Nodes, pinnedNodeOf } from './nodes.js'
-import { libraryOf, moduleOf } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { libraryOf, moduleOf, type ReleaseName } from './releases.js'
 import type { Rows } from './stored-contents.js'
 
 /** What the program of the keyspace `late` saved in one history. */
@@ -51,7 +50,8 @@ export async function recordRestore(release: ReleaseName, root: string, home: st
       node: pinnedNodeOf(root),
     })
   mkdirSync(join(home, 'source'))
-  const [library, cli] = [await libraryOf(root), new CliSession(root, home)]
+  const library = await libraryOf(root)
+  const cli = new CliSession(root, home)
   const running: Nodes[] = []
   const clients: KarstClient[] = []
   const start = async (folder: string): Promise<Nodes> => {

@@ -10,14 +10,12 @@ import type {
   WriteResponse,
 } from '../../src/kvproto/generated/import_sstpb.js'
 import type { Context } from '../../src/kvproto/generated/kvrpcpb.js'
-import { codecOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, text } from '../gateway/etcd/etcd-client.js'
 import { answersOf, GrpcClient } from '../gateway/grpc-client.js'
 import { OpenEndpoint } from '../gateway/open-endpoint.js'
-import { scanTidb, stagedPrefix } from './stored-contents.js'
-import type { Rows } from './stored-contents.js'
+import { scanTidb, stagedPrefix, type Rows } from './stored-contents.js'
 
 const rowsOf = (name: string): Rows => [
   [`${stagedPrefix}${name}/long`, name.repeat(500)],
@@ -47,7 +45,8 @@ async function withImporter(pdAddress: string, run: (importer: Importer) => Prom
 }
 
 async function stage({ sst, context: { regionId, regionEpoch }, commitTs }: Importer, rows: Rows): Promise<SSTMeta> {
-  const [stream, codec] = [sst.stream('Write'), codecOf<WriteRequest>('import_sstpb.WriteRequest')]
+  const stream = sst.stream('Write')
+  const codec = codecOf<WriteRequest>('import_sstpb.WriteRequest')
   stream.write(codec.encode({ meta: { uuid: randomBytes(16), regionId, regionEpoch } }))
   stream.end(
     codec.encode({

@@ -5,14 +5,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type * as karst from '../../src/index.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import { pack } from './archive.js'
 import { Nodes, setFlags } from './nodes.js'
-import { libraryOf } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { libraryOf, type ReleaseName } from './releases.js'
 
 /** tenants.json: what the release printed, and what the tenant's program saved. */
 export interface RecordedTenants {

@@ -1,29 +1,26 @@
 /** The encrypted folders of a release open whole, and its continuous backups restore and go on (data-logged.ts). */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
-import { connect, startCluster } from '../../src/index.js'
-import type { Cluster } from '../../src/index.js'
+import t, { type Test } from 'tap'
+import { connect, startCluster, type Cluster } from '../../src/index.js'
 import type { EncryptionReport } from '../../src/security/encryption/report.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import { folder } from '../cli/kit.js'
 import { unpack } from './archive.js'
 import { expected } from './data-folders.js'
-import { keyFlags, location, loggedKinds } from './data-logged.js'
-import type { LoggedKind, Point, RecordedLog } from './data-logged.js'
+import { keyFlags, location, loggedKinds, type LoggedKind, type Point, type RecordedLog } from './data-logged.js'
 import { ingestStagedFile, readStagedRows, stagedRows } from './data-staged.js'
 import { encryptionSettings, masterKeyPath, writeMasterKey } from './nodes.js'
 import { setClock } from './recorded-time.js'
-import { currentRoot, isSince, releases, releasesSince } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { currentRoot, isSince, releases, releasesSince, type ReleaseName } from './releases.js'
 import { asBackedUp, contentsOf, isLogProgress } from './stored-contents.js'
 import { isLong } from '../long.js'
 
 /** Unpacks a recording, and moves this process into its folder and its time, when the log still held GC. */
 function entered(t: Test, release: ReleaseName, kind: LoggedKind) {
-  const [home, before] = [folder(t), process.cwd()]
+  const home = folder(t)
+  const before = process.cwd()
   unpack(`${release}-${kind}`, home)
   const recorded = JSON.parse(readFileSync(join(home, 'points.json'), 'utf8')) as RecordedLog
   setClock(t, recorded.atMs + 60_000)

@@ -4,8 +4,7 @@ import { realpathSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loopbackPorts } from '../../src/runtime/network/loopback-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { karstProcess, serve } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { karstProcess, serve, type Run } from '../cli/kit.js'
 import { programOf } from './releases.js'
 
 export type { Run }
@@ -142,7 +141,8 @@ export class Nodes {
       firstPort === undefined ? 0 : firstPort + at,
     )
     const addresses = (await loopbackPorts(wanted)).map(port => `127.0.0.1:${port}`)
-    const [clients, peers] = [addresses.splice(0, pd), addresses.splice(0, pd)]
+    const clients = addresses.splice(0, pd)
+    const peers = addresses.splice(0, pd)
     const members = peers.map((peer, at) => `pd-${at + 1}=http://${peer}`).join(',')
     return new Nodes(
       clients,

@@ -1,8 +1,7 @@
 /** Reads the settings whose `auto` depended on a cluster's age in earlier releases. */
 import type { Cluster } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { isSince } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { isSince, type ReleaseName } from './releases.js'
 
 /** Whether PD's leader confirms its leadership with a quorum round. @param statusAddresses  of all members */
 export function confirmsByQuorum(statusAddresses: readonly string[]): Promise<boolean> {

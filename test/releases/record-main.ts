@@ -12,8 +12,7 @@ import { recordReplicas, replicatedReleases } from './data-replicated.js'
 import { recordRestore } from './data-restored.js'
 import { recordTenants } from './data-tenants.js'
 import { documentedNamesPath, transient } from './documented-names.js'
-import { buildPinnedAddon, buildRelease, floorCommit, isSince, releases } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { buildPinnedAddon, buildRelease, floorCommit, isSince, releases, type ReleaseName } from './releases.js'
 import { SurfaceProbe } from './surface.js'
 import { UserDocs } from './user-docs.js'
 
@@ -40,7 +39,8 @@ const probe = (root: string, docs: UserDocs): Promise<Set<string>> =>
 /** Keeps the lines that two runs agree on, and that the release's user docs show. */
 async function recordNames(root: string): Promise<void> {
   const docs = new UserDocs(root)
-  const [first, second] = [await probe(root, docs), await probe(root, docs)]
+  const first = await probe(root, docs)
+  const second = await probe(root, docs)
   const lines = [...first].filter(
     line => second.has(line) && docs.shows(line) && !transient.some(pattern => pattern.test(line)),
   )

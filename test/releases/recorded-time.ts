@@ -6,7 +6,8 @@ import { realTime } from '../../src/common/real-time.js'
  * them runs at the time of the recording, whatever the year is.
  */
 export function setClock(t: Test, atMs: number): void {
-  const [now, offsetMs] = [Date.now, atMs - Date.now()]
+  const now = Date.now
+  const offsetMs = atMs - Date.now()
   Date.now = realTime.wallMs = () => now() + offsetMs
   t.teardown(() => {
     Date.now = realTime.wallMs = now

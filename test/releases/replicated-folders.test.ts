@@ -1,12 +1,10 @@
 /** All nodes of a cluster whose replicas differed start on this tree, and agree again (data-replicated.ts). */
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { equalBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { ts } from '../../src/common/ids.js'
-import { connect, openTable, startCluster } from '../../src/index.js'
-import type { Cluster, KarstClient } from '../../src/index.js'
+import { connect, openTable, startCluster, type Cluster, type KarstClient } from '../../src/index.js'
 import { PdProcess } from '../../src/server/pd/pd-member.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { floor } from '../../src/wire/features.js'
@@ -24,18 +22,19 @@ import {
   ordersKeyspace,
   replicatedReleases,
   sendToLeader,
+  type OpenTransaction,
+  type RecordedReplicas,
 } from './data-replicated.js'
-import type { OpenTransaction, RecordedReplicas } from './data-replicated.js'
 import { encryptionSettings, masterKeyPath } from './nodes.js'
 import { confirmsByQuorum, onceOffSettings, upgradedSettings } from './pd-defaults.js'
 import { setClock } from './recorded-time.js'
-import { currentRoot, isSince } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { currentRoot, isSince, type ReleaseName } from './releases.js'
 import { etcdKeysOf, isLogProgress, karstContentsOf } from './stored-contents.js'
 
 /** Moves this process into the recording's folder and its time, and starts all nodes. */
 async function open(t: Test, release: ReleaseName) {
-  const [home, before] = [folder(t), process.cwd()]
+  const home = folder(t)
+  const before = process.cwd()
   unpack(`${release}-replicated`, home)
   const recorded = JSON.parse(readFileSync(join(home, 'replicated.json'), 'utf8')) as RecordedReplicas
   setClock(t, recorded.atMs + 60_000)
@@ -98,7 +97,8 @@ async function checkPdStates(t: Test, members: readonly PdProcess[]): Promise<vo
 /** Commits the secondary key at a timestamp that the log has passed, which only a raised floor corrects. */
 async function checkRaisedFloor(t: Test, cluster: Cluster, open: OpenTransaction): Promise<void> {
   const connection = cluster.connection({ timeoutMs: patienceMs })
-  const [startTs, passedTs] = [ts(BigInt(open.startTs)), ts(BigInt(open.passedTs))]
+  const startTs = ts(BigInt(open.startTs))
+  const passedTs = ts(BigInt(open.passedTs))
   for (const name of ['secondary', 'primary'] as const) {
     const key = openKey(open.keyspaceId, name)
     const commitTs = name === 'secondary' ? passedTs : ts(await connection.pd.tso(1))

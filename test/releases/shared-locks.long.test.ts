@@ -2,8 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import t from 'tap'
 import { entryText, holderKey, holderText, lockKeys, toEntry } from '../../src/client/fencing/records.js'
-import { connect, openTable, startCluster } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
+import { connect, openTable, startCluster, type KarstClient } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { byCode, interrupting, partOf, partsDefinition } from '../client/table/alter-kit.js'
 import { buildRelease, floorCommit, libraryOf } from './releases.js'
@@ -11,7 +10,8 @@ import { buildRelease, floorCommit, libraryOf } from './releases.js'
 const old = await libraryOf(buildRelease(floorCommit))
 const cluster = await startCluster({ stores: 1, timeoutMs: patienceMs })
 const options = { pd: cluster.pdAddresses, timeoutMs: patienceMs }
-const [ours, theirs] = [await connect(options), await old.connect(options)]
+const ours = await connect(options)
+const theirs = await old.connect(options)
 t.teardown(async () => {
   for (const client of [ours, theirs]) client.close()
   await cluster.close()
@@ -19,7 +19,8 @@ t.teardown(async () => {
 
 t.test("one of them holds a lock at a time, and each enforces the other's fence", async t => {
   const tokens: bigint[] = []
-  let [holders, holdersMax] = [0, 0]
+  let holders = 0
+  let holdersMax = 0
   const use = async (client: KarstClient, other: KarstClient): Promise<void> => {
     const lock = await client.lock('shared')
     const fence = lock.toJSON()
@@ -71,7 +72,8 @@ t.test('the release takes over a lock in which this client has recorded the sile
 
 t.test('the release writes a table during the repair of an index, and finishes the build', async t => {
   const definition = { ...partsDefinition, name: 'parts', indexes: { byCode } }
-  const [own, other] = [await openTable(ours, definition), await old.openTable(theirs, definition)]
+  const own = await openTable(ours, definition)
+  const other = await old.openTable(theirs, definition)
   await own.dropIndex('byCode')
   await theirs.transact(txn => other.insert(txn, [0, 1, 2, 3].map(partOf)))
   await t.rejects(other.addIndex('byCode', byCode, interrupting()), { code: 'Aborted' })

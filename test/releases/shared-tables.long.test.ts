@@ -2,8 +2,7 @@
 import t from 'tap'
 import * as current from '../../src/index.js'
 import { patienceMs } from '../../src/verify/waiting.js'
-import { partOf, partsDefinition } from '../client/table/alter-kit.js'
-import type { Parts } from '../client/table/alter-kit.js'
+import { partOf, partsDefinition, type Parts } from '../client/table/alter-kit.js'
 import { buildRelease, floorCommit, libraryOf } from './releases.js'
 
 const old = await libraryOf(buildRelease(floorCommit))

@@ -47,7 +47,8 @@ export async function karstContentsOf(
   pd: readonly string[],
 ): Promise<KarstContents> {
   const options = { pd: [...pd], timeoutMs: patienceMs }
-  const [client, other] = [await connect(options), await connect({ ...options, keyspace: otherKeyspace })]
+  const client = await connect(options)
+  const other = await connect({ ...options, keyspace: otherKeyspace })
   try {
     return {
       raw: await rowsOfScan(client.raw.scan({})),
@@ -66,7 +67,8 @@ export async function scanTidb(
 ): Promise<KvPair[]> {
   const endpoint = await OpenEndpoint.at(pdAddress)
   try {
-    const [all, version] = [[] as KvPair[], await endpoint.timestamp()]
+    const all = [] as KvPair[]
+    const version = await endpoint.timestamp()
     for (let startKey: Uint8Array = from; ;) {
       const { region, leader: peer } = await endpoint.pd.call('GetRegion', {
         header: endpoint.members.header,

@@ -45,7 +45,8 @@ class TypeWalker {
   }
 
   #walk(path: string, type: ts.Type): void {
-    const [checker, guide] = [this.#checker, this.#guide]
+    const checker = this.#checker
+    const guide = this.#guide
     // The type of a JSON value is an array of itself.
     if (path.endsWith('[][][]')) return
     // A program that names a generic type without arguments gets their defaults.

@@ -1,8 +1,7 @@
 /** The wire protocols' part of the public surface: FlatBuffers schemas, and the gRPC methods that a port serves. */
 import { once } from 'node:events'
 import { readFileSync, readdirSync } from 'node:fs'
-import { connect } from 'node:http2'
-import type { IncomingHttpHeaders } from 'node:http2'
+import { connect, type IncomingHttpHeaders } from 'node:http2'
 import { join } from 'node:path'
 import { definitions } from '../../src/kvproto/generated/definitions.js'
 

@@ -40,7 +40,8 @@ t.test('the changelog explains only the lines that it names', async t => {
 })
 
 t.test('the documented names of the previous release', async t => {
-  const [recorded, changelog] = [documentedNames(), changelogSpans()]
+  const recorded = documentedNames()
+  const changelog = changelogSpans()
   const kinds = new Set(recorded.map(line => line.split(' ')[0]))
   t.equal([...kinds].join(' '), 'cli config error export grpc http json metric name npm route type wire')
 

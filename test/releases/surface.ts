@@ -4,8 +4,7 @@
  */
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
-import { request as httpRequest } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { patienceMs } from '../../src/verify/waiting.js'
@@ -111,7 +110,8 @@ export class SurfaceProbe {
    * @param wanted  the lines to look for, or for a new recording the docs whose names are wanted
    */
   async probeOnce(wanted: readonly string[] | UserDocs): Promise<void> {
-    const [root, home] = [this.#root, this.#home]
+    const root = this.#root
+    const home = this.#home
     this.#add([...schemaLines(root), ...(await librarySurface(root, wanted))])
     for (const command of topCommands) this.#add((await this.#cli.tree(command)).map(line => `cli ${line}`))
     await this.#commands('sim', ['--seed 1 --level raft --until 1s', '--seed 1 --level cluster --until 1s'], [])

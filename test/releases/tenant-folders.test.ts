@@ -1,21 +1,17 @@
 /** The keyspaces and grants of a release hold on this tree, and a tenant's program goes on where it was killed (data-tenants.ts). */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { connect, openTable, startCluster } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
+import { connect, openTable, startCluster, type KarstClient } from '../../src/index.js'
 import { patienceMs } from '../../src/verify/waiting.js'
 import { CliSession } from '../cli/cli-session.js'
 import { folder } from '../cli/kit.js'
 import { isLong } from '../long.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { unpack } from './archive.js'
-import { createAuthority, productOf, products, roleSettings, tlsFlags } from './data-tenants.js'
-import type { RecordedTenants } from './data-tenants.js'
-import { currentRoot, releases, releasesSince } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { createAuthority, productOf, products, roleSettings, tlsFlags, type RecordedTenants } from './data-tenants.js'
+import { currentRoot, releases, releasesSince, type ReleaseName } from './releases.js'
 
 useSteadyClock()
 

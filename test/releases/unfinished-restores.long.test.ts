@@ -1,7 +1,6 @@
 /** The restores that the real command of the previous release has left unfinished, after an upgrade of their cluster. */
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { connect, startCluster } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'

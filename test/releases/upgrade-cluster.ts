@@ -1,12 +1,9 @@
 /** The cluster that both upgrade procedures start from: three PD members and three stores of a release, under load from its client. */
 import assert from 'node:assert/strict'
-import { startCluster } from '../../src/index.js'
-import type { KarstClient } from '../../src/index.js'
+import { startCluster, type KarstClient } from '../../src/index.js'
 import { connectTo, engineKeyOfText, splitAt } from '../../src/verify/cluster-access.js'
-import { encryptionSettings, Nodes, runCli, setFlags, writeMasterKey } from './nodes.js'
-import type { Node } from './nodes.js'
-import { buildForUpgrade, currentRoot, isSince, libraryOf } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { encryptionSettings, Nodes, runCli, setFlags, writeMasterKey, type Node } from './nodes.js'
+import { buildForUpgrade, currentRoot, isSince, libraryOf, type ReleaseName } from './releases.js'
 import { UpgradeLoad, keysOfSteps } from './upgrade-load.js'
 
 export const timeoutMs = 60_000

@@ -7,15 +7,15 @@ import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { bytes, EtcdClient, prefixed, text } from '../gateway/etcd/etcd-client.js'
 import { OpenEndpoint } from '../gateway/open-endpoint.js'
 import { Node, Nodes, runCli } from './nodes.js'
-import { buildForUpgrade, currentRoot, floorCommit } from './releases.js'
-import type { ReleaseName } from './releases.js'
+import { buildForUpgrade, currentRoot, floorCommit, type ReleaseName } from './releases.js'
 
 const retried = <T>(what: string, run: () => Promise<T>): Promise<T> =>
   waitFor(what, patienceMs, () => run().catch(() => undefined), 100)
 
 /** Each member has a client that adds keys, and overwrites one key that it then reads from the next member. */
 function startLoad(clients: readonly EtcdClient[]) {
-  const [acknowledged, stale] = [new Map<string, string>(), [] as string[]]
+  const acknowledged = new Map<string, string>()
+  const stale = [] as string[]
   let isStopped = false
   const running = Promise.all(
     clients.map(async (client, at) => {
@@ -82,7 +82,8 @@ async function fillAndRecover(
   }
   await behind.stop()
   for (let at = 0; at < 1_000; at++) {
-    const [key, value] = [`large/${at}`, `${at}`.padEnd(64 << 10, '.')]
+    const key = `large/${at}`
+    const value = `${at}`.padEnd(64 << 10, '.')
     await retried(`a put of ${key}`, () => clients[0]!.put(key, value))
     keys.set(key, value)
   }

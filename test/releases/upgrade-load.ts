@@ -4,7 +4,10 @@ import type { KarstClient } from '../../src/index.js'
 import { patienceMs, sleep, waitFor } from '../../src/verify/waiting.js'
 import { rowsOfScan } from './stored-contents.js'
 
-const [writers, tellers, accounts, openingBalance] = [8, 3, 10, 1_000]
+const writers = 8
+const tellers = 3
+const accounts = 10
+const openingBalance = 1_000
 const probedKeysMax = 100
 const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString()
 
@@ -130,7 +133,8 @@ export class UpgradeLoad {
   }
 
   async #put(worker: number, step: number): Promise<void> {
-    const [key, value] = [`load/${worker}/${step}`, `${worker}/${step}`.padEnd(step % 50 === 0 ? 40_000 : 100, '.')]
+    const key = `load/${worker}/${step}`
+    const value = `${worker}/${step}`.padEnd(step % 50 === 0 ? 40_000 : 100, '.')
     await this.#client.raw.put(key, value)
     this.rows.set(key, value)
     assert.ok(text(await this.#client.raw.get(key)) === value, `${key} was not read back`)

@@ -7,8 +7,7 @@ import type { KarstClient } from '../../src/index.js'
 import type { Node, Nodes } from './nodes.js'
 import { currentRoot, manifestOf } from './releases.js'
 import type { UpgradeCluster } from './upgrade-cluster.js'
-import { checkRawRows } from './upgrade-load.js'
-import type { UpgradeLoad } from './upgrade-load.js'
+import { checkRawRows, type UpgradeLoad } from './upgrade-load.js'
 
 async function restart(node: Node, root: string, load: UpgradeLoad, commandLine?: readonly string[]): Promise<void> {
   assert.equal(await node.stop(), 0, `exit code of ${node.name}`)

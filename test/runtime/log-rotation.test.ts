@@ -17,7 +17,8 @@ t.test('two writers of one file lose no line, and a reload turns rotation on', a
   const file = join(folder(t), 'karst.log')
   const plain = { level: 'info', format: 'text', file } as const
   const rotated = { ...plain, rotation: { ...none, bytesMax: 1 << 20 } }
-  const [owner, other] = [createLog(plain), createLog(rotated, false)]
+  const owner = createLog(plain)
+  const other = createLog(rotated, false)
   t.teardown(() => {
     for (const log of [owner, other]) log.reopen({ ...plain, file: '' })
   })
@@ -47,7 +48,8 @@ t.test("a limit on the copies implies TiKV's size, and no limit no rotation", as
 
 t.test('only the owner rotates, only a regular file, and only at its size', async t => {
   const dir = folder(t)
-  const [file, link] = [join(dir, 'a.log'), join(dir, 'link.log')]
+  const file = join(dir, 'a.log')
+  const link = join(dir, 'link.log')
   writeFileSync(file, 'x'.repeat(10))
   symlinkSync(file, link)
   const limits = { ...none, bytesMax: 10 }

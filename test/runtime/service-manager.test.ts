@@ -1,8 +1,7 @@
 /** What a service manager hears of a node, and when it hears nothing. The nodes here are painted; real ones: test/e2e/systemd.test.ts. */
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { logWaitsMs, notify } from '../../src/engine/native.js'
 import { openNativeRaftLog } from '../../src/engine/native-raft-log.js'
 import { noLog } from '../../src/runtime/process/logging.js'

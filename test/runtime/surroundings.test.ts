@@ -15,8 +15,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import t from 'tap'
@@ -78,11 +77,13 @@ t.test(
 t.test('the same for a log file that is a named pipe or on a full disk', async t => {
   const pipe = join(folder(t), 'log')
   execFileSync('mkfifo', [pipe])
-  const [log, before] = [logTo(pipe), logLinesDropped()]
+  const log = logTo(pipe)
+  const before = logLinesDropped()
   for (let line = 0; line < 1_000; line++) log('n', 'info', 'event', { pad: 'x'.repeat(500) })
   const dropped = logLinesDropped() - before
   t.ok(dropped > 0)
-  const [reader, buffer] = [openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK), Buffer.alloc(mib)]
+  const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK)
+  const buffer = Buffer.alloc(mib)
   t.teardown(() => {
     closeSync(reader)
   })
@@ -116,7 +117,8 @@ t.test("a new data folder may hold the node's own log, and still nothing else", 
     writeFileSync(join(dir, 'thesis.tex'), '')
     t.throws(() => claimFolder('pd', dir), { message: /contains other files \(thesis\.tex\)/ })
   }
-  const [dir, elsewhere] = [folder(t), folder(t)]
+  const dir = folder(t)
+  const elsewhere = folder(t)
   symlinkSync(elsewhere, join(dir, 'log'))
   t.throws(() => claimFolder('pd', dir), { message: /other files \(log\)/ })
   logTo(join(dir, 'log/x'))
@@ -131,7 +133,8 @@ t.test('only a lock that is held counts as "in use"', async t => {
   t.equal(codeOf('corruption', 'Corruption: block checksum mismatch in /d/db/9.sst'), 'dataDirDamaged')
   t.equal(codeOf('noSpace', 'open /block-storage/raft/LOCK: No space left on device'), 'dataDirFull')
   t.equal(codeOf('io', 'IO error: while open a file for lock: /d/db/LOCK: Permission denied'), 'dataDirDamaged')
-  const [dir, sizes] = [folder(t), { blockCacheBytes: mib, memtableBytes: mib, backgroundJobs: 2 }]
+  const dir = folder(t)
+  const sizes = { blockCacheBytes: mib, memtableBytes: mib, backgroundJobs: 2 }
   const listener = createServer().listen(0, '127.0.0.1')
   await once(listener, 'listening')
   t.teardown(() => {

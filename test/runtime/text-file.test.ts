@@ -2,11 +2,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { isPrivateMode } from '../../src/runtime/files/secret-mode.js'
-import { readLines, readText, streamLines } from '../../src/runtime/files/text-file.js'
-import type { TextLine } from '../../src/runtime/files/text-file.js'
+import { readLines, readText, streamLines, type TextLine } from '../../src/runtime/files/text-file.js'
 import { folder } from '../cli/kit.js'
 
 const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le')

@@ -13,8 +13,7 @@ import { tlsSettings } from '../../src/config/security-fields.js'
 import { storeSchema } from '../../src/config/store-schema.js'
 import { connect } from '../../src/client/connect/connection.js'
 import { checkTlsFiles } from '../../src/security/node-certificate.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder, karst, karstUntil } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -23,10 +22,8 @@ import { http, pemOf, recordedLog } from './kit.js'
 useSteadyClock()
 
 const home = folder(t)
-const [ca, otherCa] = [
-  await new TestAuthority(join(home, 'ca')).create(),
-  await new TestAuthority(join(home, 'other')).create(),
-]
+const ca = await new TestAuthority(join(home, 'ca')).create()
+const otherCa = await new TestAuthority(join(home, 'other')).create()
 const node = await ca.issue('node', { hosts: ['127.0.0.1'] })
 const foreign = await otherCa.issue('node')
 const elsewhere = await ca.issue('elsewhere', { hosts: ['elsewhere.invalid'] })
@@ -129,7 +126,8 @@ t.test('files that would fail a handshake are rejected by the check and at start
 })
 
 t.test('the certificate must name every advertised host', async t => {
-  const [address, url] = ['other.invalid:1', 'https://other.invalid:1']
+  const address = 'other.invalid:1'
+  const url = 'https://other.invalid:1'
   const cases = [
     ...['advertise-addr', 'advertise-standard-grpc-addr', 'advertise-status-addr', 'grpc-addr'].map(
       key => [storeSchema, { [`server.${key}`]: address }] as const,

@@ -2,8 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { startCluster } from '../../src/index.js'
-import type { Cluster } from '../../src/index.js'
+import { startCluster, type Cluster } from '../../src/index.js'
 import { testCertificate } from '../../src/security/test-authority.js'
 import { securityConditions } from '../../src/security/security-conditions.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -46,7 +45,8 @@ t.test('a cluster turns encryption on, and then its key file is overwritten', as
   t.teardown(() => cluster?.close())
   const restart = async (ofPd: object): Promise<Cluster> => {
     await cluster?.close()
-    const [storeConfig, pdConfig] = [encrypting(keyPath), { ...single, ...ofPd }]
+    const storeConfig = encrypting(keyPath)
+    const pdConfig = { ...single, ...ofPd }
     return (cluster = await startCluster({ stores: 1, dataDir: join(home, 'data'), storeConfig, pdConfig }))
   }
   cluster = await restart({})

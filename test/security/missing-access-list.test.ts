@@ -1,12 +1,10 @@
 /** A server that has used an access list does not start without it, because it would accept the withdrawn certificates. */
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { writeFileDurably } from '../../src/runtime/files/files.js'
 import { accessFileName } from '../../src/security/access-list.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder, karst } from '../cli/kit.js'
@@ -26,7 +24,8 @@ async function site(
 ): Promise<{ home: string; path: string; node: CertificateFiles; app: CertificateFiles; flags: string[] }> {
   const home = folder(t)
   const ca = await new TestAuthority(join(home, 'tls')).create()
-  const [node, app] = [await ca.issue('node'), await ca.issue('app')]
+  const node = await ca.issue('node')
+  const app = await ca.issue('app')
   const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
   flags.push('--set', 'security.admin-cn=app')
   return { home, path: join(ca.folder, accessFileName), node, app, flags }

@@ -13,8 +13,7 @@ import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { clientTls, connect, openConnection } from '../../src/client/connect/connection.js'
 import { createClusterSecretFile, readClusterSecret } from '../../src/security/cluster-secret.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
 import { openClientEnv } from '../../src/client/connect/client-env.js'
 import { noLog } from '../../src/runtime/process/logging.js'
 import type { RpcChannel } from '../../src/transport/api.js'
@@ -26,23 +25,18 @@ import { FeedClient, multiplexed, text } from '../gateway/cdc/feed-client.js'
 import { RawGrpc } from '../gateway/raw-grpc.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { hello } from '../transport/real.js'
-import { grpc, http, pemOf, recordedLog, roleKeys } from './kit.js'
-import type { As } from './kit.js'
+import { grpc, http, pemOf, recordedLog, roleKeys, type As } from './kit.js'
 
 useSteadyClock()
 
 const home = folder(t)
-const [ca, otherCa] = [
-  await new TestAuthority(join(home, 'ca')).create(),
-  await new TestAuthority(join(home, 'other')).create(),
-]
+const ca = await new TestAuthority(join(home, 'ca')).create()
+const otherCa = await new TestAuthority(join(home, 'other')).create()
 const node = await ca.issue('node', { hosts: ['127.0.0.1'] })
-const [admin, writer, reader, unlisted] = [
-  await ca.issue('admin'),
-  await ca.issue('writer'),
-  await ca.issue('reader'),
-  await ca.issue('unlisted'),
-]
+const admin = await ca.issue('admin')
+const writer = await ca.issue('writer')
+const reader = await ca.issue('reader')
+const unlisted = await ca.issue('unlisted')
 const expired = await ca.issue('expired', { commonName: 'admin', days: -1 })
 const foreign = { ...(await otherCa.issue('admin')), caPath: node.caPath }
 const secretFile = join(home, 'secret')
@@ -57,7 +51,8 @@ const cluster = await startCluster({
   storeConfig: { ...keys, 'server.grpc-addr': '127.0.0.1:0' },
 })
 t.teardown(() => cluster.close())
-const [pd, store] = [cluster.pdAddresses[0]!, cluster.stores[0]!]
+const pd = cluster.pdAddresses[0]!
+const store = cluster.stores[0]!
 const members = await cluster.client().pd.getMembers()
 /** PD's leader can change while the tests run. */
 const leaderUrl = async (): Promise<string> =>
@@ -136,7 +131,8 @@ t.test('the client names what is wrong with a certificate', async t => {
 
 t.test('binary protocol: each role gets what it needs, and loopback adds nothing', async t => {
   const earlier = of('security.denied').length
-  const [writing, admins] = [cluster.client({ tls: writer }), cluster.client({ tls: admin })]
+  const writing = cluster.client({ tls: writer })
+  const admins = cluster.client({ tls: admin })
   const reading = await connect({ pd: `https://${pd}`, tls: pemOf(reader) })
   t.teardown(() => {
     reading.close()
@@ -457,7 +453,8 @@ t.test('a zone that is alone serves stale table queries to a client that has no 
   const client = cluster.client()
   const table = await openTable(client, { name: 'seats', columns: { id: 'integer' }, primaryKey: ['id'] })
   await client.transact(txn => table.insert(txn, [{ id: 1 }, { id: 2 }]))
-  const [writtenTs, writtenAtMs] = [await client.pd.tso(1), performance.now()]
+  const writtenTs = await client.pd.tso(1)
+  const writtenAtMs = performance.now()
   await client.pd.setStoreLabels(storeId(cluster.stores[2]!.storeId), { zone: 'c' })
   const { client: local, channel } = cluster.connection({ labels: { zone: 'c' } })
   await local.warmUp()

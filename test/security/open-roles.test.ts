@@ -10,7 +10,8 @@ import { http } from './kit.js'
 
 const home = folder(t)
 const ca = await new TestAuthority(home).create()
-const [node, app] = [await ca.issue('node'), await ca.issue('app')]
+const node = await ca.issue('node')
+const app = await ca.issue('app')
 const files = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
 const refusal = /every certificate of the CA would be an admin.*security\.admin-cn.*KARST_ALLOW_ANY_CN=1/
 
@@ -51,7 +52,8 @@ t.test('startCluster needs no names on loopback, and needs them beyond it', asyn
   t.teardown(() => cluster.close())
   t.equal((await http(app, cluster.pdAddresses[0]!, '/status')).status, 200)
   // Of host names only localhost counts as loopback, so this stands in for a network address.
-  const [exposed, expected] = ['ip6-localhost:0', { message: refusal }]
+  const exposed = 'ip6-localhost:0'
+  const expected = { message: refusal }
   await t.rejects(startCluster({ stores: 1, tls: node, pdConfig: { 'grpc-addr': exposed } }), expected)
   await t.rejects(startCluster({ stores: 1, tls: node, storeConfig: { 'server.grpc-addr': exposed } }), expected)
 })

@@ -1,6 +1,5 @@
 import t from 'tap'
-import { barrierTtlMsMax, Identity } from '../../src/common/roles.js'
-import type { Denial, Role } from '../../src/common/roles.js'
+import { barrierTtlMsMax, Identity, type Denial, type Role } from '../../src/common/roles.js'
 import { pageRoutes, pdPrefix, pdRoutes, roleFor } from '../../src/http/routes.js'
 
 const routes = [...pageRoutes, ...pdRoutes.map(route => ({ ...route, path: pdPrefix + route.path }))]

@@ -4,8 +4,7 @@ import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { connect } from '../../src/client/connect/connection.js'
-import { TestAuthority } from '../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../src/security/test-authority.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -14,11 +13,10 @@ import { http, recordedLog } from './kit.js'
 useSteadyClock()
 
 const home = folder(t)
-const [oldCa, newCa] = [
-  await new TestAuthority(join(home, 'old')).create(),
-  await new TestAuthority(join(home, 'new')).create(),
-]
-const [before, after] = [await oldCa.issue('node'), await newCa.issue('node', { days: 30 })]
+const oldCa = await new TestAuthority(join(home, 'old')).create()
+const newCa = await new TestAuthority(join(home, 'new')).create()
+const before = await oldCa.issue('node')
+const after = await newCa.issue('node', { days: 30 })
 const live = { caPath: join(home, 'ca.pem'), certPath: join(home, 'cert.pem'), keyPath: join(home, 'key.pem') }
 const install = (from: CertificateFiles, ...parts: (keyof CertificateFiles)[]): void => {
   for (const part of parts) copyFileSync(from[part], live[part])

@@ -13,7 +13,8 @@ import { http, recordedLog } from './kit.js'
 
 const home = folder(t)
 const ca = await new TestAuthority(join(home, 'ca')).create()
-const [node, app] = [await ca.issue('node'), await ca.issue('app')]
+const node = await ca.issue('node')
+const app = await ca.issue('app')
 
 t.test("both programs take TiKV's and PD's keys, and reject incomplete ones", async t => {
   const pair = { 'security.cert-path': 'c', 'security.key-path': 'k' }

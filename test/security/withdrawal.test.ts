@@ -5,8 +5,7 @@ import { connect as connectHttp2 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { connect as connectTls, createServer } from 'node:tls'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { certificatesIn } from '../../src/deploy/certificates.js'
 import { realTime } from '../../src/common/real-time.js'
@@ -24,15 +23,14 @@ import { grpc, http, pemOf, recordedLog, roleKeys } from './kit.js'
 useSteadyClock()
 
 const ca = await new TestAuthority(folder(t)).create()
-const [node, admin, writer, host] = [
-  await ca.issue('node'),
-  await ca.issue('admin'),
-  await ca.issue('writer'),
-  await ca.issue('node-9'),
-]
+const node = await ca.issue('node')
+const admin = await ca.issue('admin')
+const writer = await ca.issue('writer')
+const host = await ca.issue('node-9')
 const path = join(ca.folder, accessFileName)
 const publish = (list: object): void => writeFileDurably(path, JSON.stringify(list))
-const [past, future] = ['2001-01-01T00:00:00Z', '2999-01-01T00:00:00Z']
+const past = '2001-01-01T00:00:00Z'
+const future = '2999-01-01T00:00:00Z'
 const until = (what: string, test: () => boolean): Promise<unknown> =>
   waitFor(what, patienceMs, async () => test() || undefined)
 
@@ -91,7 +89,8 @@ t.test('a withdrawn certificate is refused on every port, and its open connectio
   const { log, of } = recordedLog()
   const cluster = await startCluster({ tls: node, log, stores: 1, pdConfig: roleKeys, storeConfig: roleKeys })
   t.teardown(() => cluster.close())
-  const [pd, store] = [cluster.pdAddresses[0]!, cluster.stores[0]!]
+  const pd = cluster.pdAddresses[0]!
+  const store = cluster.stores[0]!
   const addresses = [pd, store.address, store.statusAddress]
   const kept = cluster.client({ tls: writer, timeoutMs: patienceMs })
   const removed = cluster.client({ tls: host, timeoutMs: patienceMs })

@@ -1,8 +1,7 @@
 import { existsSync, mkdtempSync, rmSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import {
   connect,
@@ -11,8 +10,10 @@ import {
   LimitExceededError,
   PdUnreachableError,
   startCluster,
+  type Cluster,
+  type ClusterOptions,
+  type KarstClient,
 } from '../../src/index.js'
-import type { Cluster, ClusterOptions, KarstClient } from '../../src/index.js'
 import { engineKeyOf, wireKey } from '../../src/rawkv/codec.js'
 import type { Connection } from '../../src/client/connect/connection.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'

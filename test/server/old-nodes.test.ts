@@ -2,8 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { logIndex, peerId, storeId } from '../../src/common/ids.js'
 import { mustLoadConfig } from '../../src/config/load.js'
 import { pdSchema, pdSettings } from '../../src/config/pd-schema.js'
@@ -95,7 +94,8 @@ t.test('a new PD member exits if the members that it joins or founds PD with are
 })
 
 t.test('a new PD member joins through a usable member, although another address leads to an old one', async t => {
-  const [old, founder] = [await listenAsOld(t, 'pd'), pdMember(t, { name: 'founder' })]
+  const old = await listenAsOld(t, 'pd')
+  const founder = pdMember(t, { name: 'founder' })
   await serve(founder)
   const [port] = await freePorts(1)
   const join = `${old.address},${founder.clientAddresses[0]}`

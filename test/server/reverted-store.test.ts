@@ -1,6 +1,5 @@
 /** A store that starts from, or resumes as, an earlier copy of itself. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { UndeterminedError } from '../../src/client/errors.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'

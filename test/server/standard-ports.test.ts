@@ -1,9 +1,7 @@
 /** PD's client port and the stores' standard gRPC ports. */
 import { once } from 'node:events'
-import { request } from 'node:http'
-import type { IncomingMessage } from 'node:http'
-import { connect, createServer } from 'node:net'
-import type { Socket } from 'node:net'
+import { request, type IncomingMessage } from 'node:http'
+import { connect, createServer, type Socket } from 'node:net'
 import t from 'tap'
 import type { RawGetRequest, RawGetResponse } from '../../src/kvproto/generated/kvrpcpb.js'
 import type { PDService } from '../../src/kvproto/generated/pdpb.js'
@@ -11,8 +9,7 @@ import type { TikvService } from '../../src/kvproto/generated/tikvpb.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
-import { StatusServer } from '../../src/http/status-http.js'
-import type { StatusPages } from '../../src/http/status-http.js'
+import { StatusServer, type StatusPages } from '../../src/http/status-http.js'
 import { portOf } from '../../src/runtime/network/advertise.js'
 import { ConnectionSlots, listenGrpc } from '../../src/server/network/grpc-listener.js'
 import { hostList } from '../../src/runtime/network/host-list.js'
@@ -84,10 +81,8 @@ t.test('the standard ports of two stores', async t => {
     const { region, leader: peer } = await pd.call('GetRegion', { regionKey: key })
     const at = cluster.stores.findIndex(({ storeId }) => BigInt(storeId) === peer?.storeId)
     if (at < 0) return undefined
-    const [tikv, known] = [
-      new GrpcClient<TikvService>(addresses[at]!, 'tikvpb.Tikv'),
-      { regionId: region!.id, regionEpoch: region!.regionEpoch, peer },
-    ]
+    const tikv = new GrpcClient<TikvService>(addresses[at]!, 'tikvpb.Tikv')
+    const known = { regionId: region!.id, regionEpoch: region!.regionEpoch, peer }
     const { regionError } = await tikv.call('RawPut', { context: known, key, value: key }).finally(() => {
       tikv.close()
     })
@@ -137,11 +132,9 @@ t.test('on a shared port, gRPC connections cannot use up those of HTTP and of th
         .write(head)
       sockets.push(socket)
     })
-  const [grpc, plain, upgrade] = [
-    'PRI * HTTP/2.0',
-    'GET / HTTP/1.1\r\n\r\n',
-    'GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n',
-  ]
+  const grpc = 'PRI * HTTP/2.0'
+  const plain = 'GET / HTTP/1.1\r\n\r\n'
+  const upgrade = 'GET / HTTP/1.1\r\nUpgrade: websocket\r\n\r\n'
   t.same([await open(grpc), await open(grpc), await open(grpc)], ['grpc', 'grpc', 'refused'])
   const silent = Array.from({ length: 40 }, () => open(''))
   t.equal(await silent[0], 'refused', 'silent connections give way to newer ones')

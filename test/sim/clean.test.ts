@@ -31,7 +31,8 @@ t.test('seeds at cluster level break no rule, and do something', async t => {
   let faults = 0
   const unseen = new Set(['region.split', 'merge.grown', 'pd.member-id', 'pd.machine-spare', 'check.equal'])
   // Seed 207 is short, and its faults are mild enough for the clients to make progress whatever the timing of the code.
-  let [seed, seeds] = [isLong ? 0 : 206, 0]
+  let seed = isLong ? 0 : 206
+  let seeds = 0
   while (seeds < (unseen.size > 0 ? clusterSeeds.max : clusterSeeds.min)) {
     do seed++
     while (!isLong && !plansEveryEvent(seed))

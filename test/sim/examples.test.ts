@@ -1,8 +1,7 @@
 /** The election and the cache of examples/ are short, and pass their own scenarios under faults. */
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { simulate } from '../../src/sim/program/simulate.js'
-import type { Scenario } from '../../src/sim/program/simulate.js'
+import { simulate, type Scenario } from '../../src/sim/program/simulate.js'
 import { rounds } from '../long.js'
 
 const examples = new URL('../../../examples/', import.meta.url)

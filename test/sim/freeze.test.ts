@@ -64,7 +64,8 @@ for (const [packets, arrivesAt] of [
       void received.push([bytes[0]!, Math.floor(scheduler.now / 100) * 100])
     await guest.network.listen('guest:1', () => ({ onMessage, onClose: () => {} }))
     const dial = (): Connection => peer.network.dial('guest:1', { onMessage: () => {}, onClose: () => {} })
-    const [busy, idle] = [dial(), dial()]
+    const busy = dial()
+    const idle = dial()
     runUntil(100)
     guest.node.freeze(packets)
     busy.send(Uint8Array.of(1))
@@ -100,7 +101,8 @@ t.test('a lease lasts through freezes only for what was left of it', async t => 
 })
 
 t.test("the end of a freeze's partition leaves a later partition in place", async t => {
-  const [links, freeze] = [new Links(new SimRandom(1, 'links')), {}]
+  const links = new Links(new SimRandom(1, 'links'))
+  const freeze = {}
   links.cut('a', 'b', freeze)
   links.healPartitions()
   links.cut('a', 'b')

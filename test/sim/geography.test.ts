@@ -66,7 +66,9 @@ void t.test(
   'connections share the rate, and a small message waits only for the queue, or for its own connection',
   async t => {
     const net = new TwoZones({ rttMs: 60, mbitPerSecond: 8, queueMs: 50 })
-    const [first, second, third] = [net.dial(), net.dial(), net.dial()]
+    const first = net.dial()
+    const second = net.dial()
+    const third = net.dial()
     const start = net.scheduler.now
     first.send(new Uint8Array(1e6))
     first.send(new Uint8Array(1))

@@ -3,8 +3,7 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import type { Transaction } from '../../src/client/txn/transaction.js'
-import { simulate } from '../../src/sim/program/simulate.js'
-import type { FaultName, Scenario, Stage } from '../../src/sim/program/simulate.js'
+import { simulate, type FaultName, type Scenario, type Stage } from '../../src/sim/program/simulate.js'
 import { rounds } from '../long.js'
 
 const examples = new URL('../../../examples/', import.meta.url)

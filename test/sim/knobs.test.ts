@@ -2,8 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { packageRoot } from '#package'
-import { knob, knobValue, knobValues } from '../../src/common/knobs.js'
-import type { Knob, Knobs } from '../../src/common/knobs.js'
+import { knob, knobValue, knobValues, type Knob, type Knobs } from '../../src/common/knobs.js'
 import { connect, startCluster } from '../../src/index.js'
 import * as internal from '../../src/server/cluster.js'
 import { drawPlan } from '../../src/sim/cluster/run.js'
@@ -47,7 +46,8 @@ void t.test('drawn values are valid, and cover the least, small, middle and usua
 void t.test('a value follows from the seed, the name and the scope, whatever else was drawn', async t => {
   const differing = { rows: 0, shared: 0, order: 0 }
   for (const seed of seeds) {
-    const [knobs, again] = [new DrawnKnobs(seed), new DrawnKnobs(seed)]
+    const knobs = new DrawnKnobs(seed)
+    const again = new DrawnKnobs(seed)
     differing.shared += +(knobs.forNode('a').of(shared) !== knobs.forNode('b').of(shared))
     differing.rows += +(knobs.forNode('a').of(rows) !== knobs.forNode('b').of(rows))
     differing.order += +(again.forNode('b').of(rows) !== knobs.forNode('b').of(rows))

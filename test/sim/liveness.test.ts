@@ -11,8 +11,7 @@ import { restDeadlineOf } from '../../src/sim/cluster/store-leases.js'
 import type { ClusterWorld } from '../../src/sim/cluster/world.js'
 import { SimRandom } from '../../src/sim/random.js'
 import { Scheduler } from '../../src/sim/scheduler.js'
-import { SimNode } from '../../src/sim/sim-env.js'
-import type { SimWorld } from '../../src/sim/sim-env.js'
+import { SimNode, type SimWorld } from '../../src/sim/sim-env.js'
 import { Trace } from '../../src/sim/trace.js'
 
 /** Whether the other stores hold a quorum of a region that has a peer with each role, on stores 1, 2, and so on. */

@@ -1,6 +1,5 @@
 import t from 'tap'
-import { cases, runCase } from '../../src/sim/pd-model/cases.js'
-import type { CaseName } from '../../src/sim/pd-model/cases.js'
+import { cases, runCase, type CaseName } from '../../src/sim/pd-model/cases.js'
 import { karst } from '../cli/kit.js'
 import { isLong, rounds } from '../long.js'
 

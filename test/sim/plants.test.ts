@@ -67,7 +67,8 @@ t.test(
     t.teardown(() => {
       rmSync(folder, { recursive: true })
     })
-    const [file, progress] = [join(folder, 'stale.toml'), join(folder, 'progress.json')]
+    const file = join(folder, 'stale.toml')
+    const progress = join(folder, 'progress.json')
     const text = readFileSync(join(plants, 'P1.toml'), 'utf8')
     writeFileSync(file, text)
     const search = (...words: string[]) => hunt('--dir', folder, '--record', '--progress', progress, ...words)

@@ -7,8 +7,13 @@ import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import type { KarstClient } from '../../src/client/client.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import type { Act, Scenario, SimulateOptions } from '../../src/sim/program/simulate.js'
-import { simulate, SimulationError } from '../../src/sim/program/simulate.js'
+import {
+  type Act,
+  type Scenario,
+  type SimulateOptions,
+  simulate,
+  SimulationError,
+} from '../../src/sim/program/simulate.js'
 import { rounds } from '../long.js'
 
 type Transfer = (client: KarstClient, from: string, to: string, amount: number) => Promise<boolean>
@@ -91,7 +96,8 @@ t.test('setup returns the state of one run; raw keys, the clock and randomness a
       assert.deepEqual(state.seen, [0, 1])
     },
   }
-  const [one, other] = [await simulate(calm, scenario), await simulate({ ...calm, seed: 2 }, scenario)]
+  const one = await simulate(calm, scenario)
+  const other = await simulate({ ...calm, seed: 2 }, scenario)
   t.not(one.hash, other.hash)
   const both = await Promise.all([simulate(calm, scenario), simulate({ ...calm, seed: 2 }, scenario)])
   t.same(

@@ -1,6 +1,5 @@
 import type t from 'tap'
-import type { Level, Outcome } from '../../src/sim/outcome.js'
-import { report } from '../../src/sim/outcome.js'
+import { type Level, type Outcome, report } from '../../src/sim/outcome.js'
 import { runSeed } from '../../src/sim/run.js'
 
 type Test = typeof t

@@ -99,7 +99,9 @@ export async function runScenario({
     const small = cluster.connection(cluster.machine('a'))
     const large = clients.map(zone => cluster.connection(cluster.machine(zone)).client)
     await small.client.raw.put('small', 'value')
-    const [termsBefore, bytesBefore, endMs] = [terms(), sentBytes(), cluster.nowMs + loadMs]
+    const termsBefore = terms()
+    const bytesBefore = sentBytes()
+    const endMs = cluster.nowMs + loadMs
     const repeat = async (request: () => Promise<unknown>, pauseMs: number): Promise<number[]> => {
       const latencies: number[] = []
       while (cluster.nowMs < endMs) {

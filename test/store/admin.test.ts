@@ -8,8 +8,7 @@ import type { Region } from '../../src/common/cluster/region.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { Result } from '../../src/common/result.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
-import { StoreCluster } from './kit.js'
-import type { Machine } from './kit.js'
+import { StoreCluster, type Machine } from './kit.js'
 
 type Answer = Result<readonly Region[], ServerError>
 
@@ -124,7 +123,8 @@ t.test('PD receives all of many regions, in batches', t => {
   cluster.kill(machine, 1)
   const engine = machine.engine!
   const estimate = engine.estimateLater.bind(engine)
-  let [pending, most] = [0, 0]
+  let pending = 0
+  let most = 0
   engine.estimateLater = (ranges, done) => {
     most = Math.max(most, (pending += ranges.length))
     estimate(ranges, result => {

@@ -10,11 +10,11 @@ import { unknownChange } from '../../src/mvcc/last-change.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
 import { encodeWrite, newWrite, WriteType } from '../../src/mvcc/write.js'
 import { storedValue } from '../../src/rawkv/codec.js'
-import { engineKey, play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { engineKey, play, type Cluster } from '../pd/cluster-kit.js'
 import { rebuildLeader } from '../pd/replica-faults.js'
 
-const [key, rawKey] = [engineKey('k', 'x'), engineKey('k')]
+const key = engineKey('k', 'x')
+const rawKey = engineKey('k')
 const version = versionKey(key, ts(6n))
 const misencoded = (valid: Uint8Array): Uint8Array => Uint8Array.of(...valid.subarray(0, -1), 1)
 const put = encodeWrite(newWrite(WriteType.Put, ts(5n), undefined, unknownChange, 0n))

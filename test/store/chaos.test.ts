@@ -6,8 +6,7 @@ import { BatchOp, Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { SimHistory } from '../../src/sim/history.js'
 import { rounds } from '../long.js'
-import type { Machine } from './kit.js'
-import { StoreCluster } from './kit.js'
+import { type Machine, StoreCluster } from './kit.js'
 
 // Stores alone, without PD, wire and client library, on virtual time: clients and operators at work while stores die, links
 // break, regions split and members change. The whole cluster is checked by `karst sim`; this is the short way to a store bug.

@@ -8,8 +8,7 @@ import { defaultPdConfig } from '../../src/pd/config.js'
 import { isSmall, targetFor } from '../../src/pd/core/merge-checker.js'
 import { RegionRecord } from '../../src/pd/core/regions/region-record.js'
 import type { RegionBeat } from '../../src/wire/messages.js'
-import { stored, swap } from './kit.js'
-import type { Machine } from './kit.js'
+import { stored, swap, type Machine } from './kit.js'
 import { Stores } from './situation-kit.js'
 
 /** @returns the function that lets the reads return */
@@ -72,7 +71,8 @@ for (const [name, reshape] of Object.entries(reshapings)) {
 t.test('without a size, PD keeps the last one of the same key range, and merges nothing into the region', async t => {
   const { stores, left } = twoRegions()
   const beat = beatOf(stores, 1)
-  const [source, before] = [RegionRecord.fromHeartbeat(beatOf(stores, left)), RegionRecord.fromHeartbeat(beat)]
+  const source = RegionRecord.fromHeartbeat(beatOf(stores, left))
+  const before = RegionRecord.fromHeartbeat(beat)
   const unknown = { ...beat, approximateBytes: 1e9, isSizeUnknown: true }
   const now = RegionRecord.fromHeartbeat(unknown, 0, before)
   t.equal(now.approximateBytes, before.approximateBytes)

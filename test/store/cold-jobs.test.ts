@@ -25,7 +25,9 @@ t.teardown(() => cluster.close())
 /** Each kind of rows has a keyspace. Long transactional values are stored apart from their commit records. */
 const spaces = { raw: 1, short: 2, long: 3, table: 4 }
 const clientOf = (space: keyof typeof spaces) => cluster.client({ keyspace: spaces[space], timeoutMs: 60_000 })
-const [raw, short, long] = [clientOf('raw').raw, clientOf('short'), clientOf('long')]
+const raw = clientOf('raw').raw
+const short = clientOf('short')
+const long = clientOf('long')
 const rowsOf = (count: number, bytes: number): [string, Uint8Array][] =>
   Array.from({ length: count }, (_, at) => [`k${String(at).padStart(6, '0')}`, randomBytes(bytes)])
 const rows = { raw: rowsOf(4_000, 500), short: rowsOf(2_000, 1_000), long: rowsOf(250, 8_000) }

@@ -7,8 +7,7 @@ import { BatchOp, Cf } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { noExtras } from '../../src/wire/context.js'
 import type { RequestContext, RequestExtras } from '../../src/wire/messages.js'
-import { StoreCluster } from './kit.js'
-import type { Machine } from './kit.js'
+import { StoreCluster, type Machine } from './kit.js'
 
 const key = { start: utf8('k'), end: emptyBytes, single: true }
 type Outcome = ServerError | 'ok' | undefined

@@ -212,7 +212,8 @@ t.test('GC does not act on rows that it read before a range delete and a restore
   const file = concatBytes(values(10n, one), commits(10n, one))
   stores.mustIngest(file, short(20n, one))
   const engine = stores.on(1).engine!
-  const [garbage, scanLater] = [[...one], engine.scanLater.bind(engine)]
+  const garbage = [...one]
+  const scanLater = engine.scanLater.bind(engine)
   let deliver: (() => void) | undefined
   Object.assign(engine, { tidy: () => false, takeGarbage: () => garbage.splice(0), tryScan: () => 'cold' })
   engine.scanLater = (options, done) => {

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { ingestLimits } from '../../src/store/ingest/limits.js'
 import type { PreparedIngest } from '../../src/store/api.js'
-import { Importing, rowsOf } from './ingest-kit.js'
-import type { Outcome } from './ingest-kit.js'
+import { Importing, rowsOf, type Outcome } from './ingest-kit.js'
 
 const { proposeFilesMax, applyFilesMax } = ingestLimits.level0
 

@@ -11,8 +11,7 @@ import { WriteType } from '../../src/mvcc/write.js'
 import { MessageType } from '../../src/raft/types.js'
 import { ingestFiles } from '../../src/txn/ingest/ingest-files.js'
 import type { RpcHandlerContext } from '../../src/transport/api.js'
-import { Importing, rowsOf, version } from './ingest-kit.js'
-import type { Outcome } from './ingest-kit.js'
+import { Importing, rowsOf, version, type Outcome } from './ingest-kit.js'
 
 await t.test('a leader proposes no ingest that it could not apply itself', async t => {
   const stores = new Importing({ reserveDiskBytes: 1e6 })
@@ -63,7 +62,8 @@ await t.test('no replica serves a read while its engine ingests', async t => {
   const prepared = stores.prepare(rowsOf('v', 'a', 'b'))
   const held = stores.machines.map(({ engine }) => {
     const files = engine!.ingestFiles
-    const [ingest, calls] = [files.ingest.bind(files), [] as (() => void)[]]
+    const ingest = files.ingest.bind(files)
+    const calls = [] as (() => void)[]
     files.ingest = (...call) => {
       calls.push(() => {
         ingest(...call)
@@ -143,7 +143,8 @@ for (const point of ['ingest.before-flush', 'ingest.flushed', 'ingest.ingested',
     stores.mustPut('a', 'before')
     const prepared = stores.prepare(rowsOf('file', 'a', 'b'))
     const victim = stores.on(3)
-    let [isIngested, crashes] = [false, 0]
+    let isIngested = false
+    let crashes = 0
     stores.world.onFailpoint = (node, name) => {
       if (node !== 'store-3') return
       isIngested ||= name === 'ingest.ingested'
@@ -307,7 +308,8 @@ await t.test(
 await t.test('a follower that has lost a file of an entry in its log gets a snapshot', async t => {
   const stores = new Importing()
   const { ingestFiles: files } = stores.on(3).engine!
-  const [ingest, held] = [files.ingest.bind(files), [] as (() => void)[]]
+  const ingest = files.ingest.bind(files)
+  const held = [] as (() => void)[]
   files.ingest = (...call) => {
     held.push(() => {
       ingest(...call)

@@ -1,20 +1,23 @@
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import type { ServerError } from '../../src/common/errors.js'
-import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import type { RegionId, StoreId } from '../../src/common/ids.js'
-import { regionContains } from '../../src/common/cluster/region.js'
-import type { Region } from '../../src/common/cluster/region.js'
+import { peerId, regionId, storeId, type RegionId, type StoreId } from '../../src/common/ids.js'
+import { regionContains, type Region } from '../../src/common/cluster/region.js'
 import type { Result } from '../../src/common/result.js'
-import { BatchOp, Cf } from '../../src/engine/api.js'
-import type { RaftLog } from '../../src/engine/api.js'
+import { BatchOp, Cf, type RaftLog } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { MemEngine } from '../../src/engine/mem-engine.js'
 import { versionedRows, versionRules } from '../../src/mvcc/gc.js'
 import { rawExpiring, storedLength, writeStored } from '../../src/rawkv/codec.js'
 import { casOperandLength, rawEvaluator, writeCasOperand } from '../../src/rawkv/evaluator.js'
 import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
-import { ApplyOp } from '../../src/store/api.js'
-import type { ApplyEvaluator, StoreApi, StoreConfig, StorePd, Topology } from '../../src/store/api.js'
+import {
+  ApplyOp,
+  type ApplyEvaluator,
+  type StoreApi,
+  type StoreConfig,
+  type StorePd,
+  type Topology,
+} from '../../src/store/api.js'
 import { defaultStoreConfig } from '../../src/store/config.js'
 import { createStore } from '../../src/store/wiring/store.js'
 import type {

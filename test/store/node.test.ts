@@ -43,7 +43,8 @@ t.test('a stopping store hands its leader to another node, and never to a siblin
 
 t.test('a store reports its share of a disk, and is full only when the disk is', async t => {
   const report = (availableBytes: number, quota = 0): readonly unknown[] => {
-    const [watch, disk] = [new DiskWatch(storeId(1), 100), { capacityBytes: 4_000, availableBytes }]
+    const watch = new DiskWatch(storeId(1), 100)
+    const disk = { capacityBytes: 4_000, availableBytes }
     watch.update(
       withShare(
         withinCapacity(disk, quota, () => 150),

@@ -5,11 +5,9 @@ import type { ServerError } from '../../src/common/errors.js'
 import { ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { singleKey } from '../../src/common/keys/request-range.js'
-import { ok } from '../../src/common/result.js'
-import type { Result } from '../../src/common/result.js'
+import { ok, type Result } from '../../src/common/result.js'
 import { isTxnValueKey, sharedSpace } from '../../src/common/keys/row-kinds.js'
-import { Cf, wholeValue } from '../../src/engine/api.js'
-import type { Engine } from '../../src/engine/api.js'
+import { Cf, wholeValue, type Engine } from '../../src/engine/api.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { versionKey } from '../../src/mvcc/keys.js'
 import { storedValue } from '../../src/rawkv/codec.js'
@@ -18,8 +16,7 @@ import { containedEnv, containedHandler } from '../../src/server/requests/contai
 import type { RegionView } from '../../src/store/api.js'
 import type { RpcHandler } from '../../src/transport/api.js'
 import type { RpcName } from '../../src/wire/messages.js'
-import { engineKey, play, refusalOf } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { engineKey, play, refusalOf, type Cluster } from '../pd/cluster-kit.js'
 import { StoreCluster } from './kit.js'
 import { TestEnv } from '../world.js'
 
@@ -78,7 +75,8 @@ t.test('a value that only one replica lacks gets that replica rebuilt', t =>
       txn.put('a', long)
     })
     await c.sleep(1_000)
-    const [leader, peers] = [await leaderOf(c), await peersOf(c)]
+    const leader = await leaderOf(c)
+    const peers = await peersOf(c)
     dropFirstLongValue(c.machine(leader).disk.engine)
     await c.until('the key is readable', async () => (await refusalOf(client.transact(txn => txn.get('a')))) === '')
     await c.until('a new replica', async () => (await peersOf(c)).some(id => !peers.includes(id)))
@@ -180,7 +178,8 @@ t.test('callbacks that run inside the turn of a store cannot stop it', async t =
   const cluster = new StoreCluster(3, 1, { storeLeases: false })
   cluster.bootstrap(3)
   const store = cluster.elect().store!
-  const [context, range] = [cluster.context(cluster.region()), singleKey(utf8('k'))]
+  const context = cluster.context(cluster.region())
+  const range = singleKey(utf8('k'))
   const errors: string[] = []
   const throwing = (result: Result<unknown, ServerError>): void => {
     if (!result.ok) errors.push(result.error.kind)
@@ -244,7 +243,8 @@ t.test('a raw range delete keeps a value that a transaction writes at any moment
   const context = cluster.context(cluster.region())
   for (let step = 0; step < 24; step++) {
     const wire = (last: number): Uint8Array => Uint8Array.of(...sharedSpace, step, last)
-    const [rawKey, txnKey] = [encodeBytes(wire(1)), encodeBytes(wire(2))]
+    const rawKey = encodeBytes(wire(1))
+    const txnKey = encodeBytes(wire(2))
     const valueKey = Uint8Array.of(...txnKey, ...new Uint8Array(8))
     leader.store!.write(
       context,

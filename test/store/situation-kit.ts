@@ -1,12 +1,10 @@
 import type { Test } from 'tap'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import { peerOnStore } from '../../src/common/cluster/region.js'
-import type { PeerRef, Region } from '../../src/common/cluster/region.js'
+import { peerOnStore, type PeerRef, type Region } from '../../src/common/cluster/region.js'
 import { Cf } from '../../src/engine/api.js'
 import type { StoreConfig } from '../../src/store/api.js'
 import type { Operator, PeerInfo } from '../../src/wire/messages.js'
-import { StoreCluster } from './kit.js'
-import type { Machine } from './kit.js'
+import { StoreCluster, type Machine } from './kit.js'
 import type { DrawnKnobs } from '../../src/sim/drawn-knobs.js'
 
 /** Ascending keys. */

@@ -1,10 +1,8 @@
 /** What has gone wrong with regions in other databases: merges, stale peers, idle regions, joint changes, transfers, mass starts. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'
-import { isJoint } from '../../src/common/cluster/region.js'
-import type { Region } from '../../src/common/cluster/region.js'
+import { isJoint, type Region } from '../../src/common/cluster/region.js'
 import { LogStateKind } from '../../src/engine/api.js'
 import { message as raftMessage } from '../../src/raft/message.js'
 import { MessageType } from '../../src/raft/types.js'
@@ -116,7 +114,8 @@ t.test('a removal notice may repeat a vote; a merge notice that names no region 
 t.test('an uninitialized learner is destroyed when its region was merged away while its store restarted', t => {
   const stores = new Stores(4, { peerStaleMs: 5_000 })
   stores.mustPut('a', 'value')
-  const [source, target] = [stores.splitOff('g'), stores.splitOff('m')]
+  const source = stores.splitOff('g')
+  const target = stores.splitOff('m')
   stores.addLearner(1, 4)
   stores.mustAgree(t)
   stores.onChunk = () => 'lost'
@@ -395,7 +394,8 @@ t.test('a split that fails each time asks for ids more and more rarely, however 
     leader.store!.transferLeader(stores.context(region), stores.on((leader.id % 3) + 1).id, () => {})
     ask(region, count, done)
   }
-  const [firstId, fromMs] = [stores.nextId, stores.world.nowMs]
+  const firstId = stores.nextId
+  const fromMs = stores.world.nowMs
   for (const key of names('k', 600)) {
     stores.put(stores.elect(), key, 'v'.repeat(100))
     stores.world.runFor(1_000)

@@ -8,7 +8,8 @@ import { SplitChecker } from '../../src/store/split/split-checker.js'
 import { CompactionBacklog } from '../../src/store/context/compaction-backlog.js'
 import { StoreCluster } from './kit.js'
 
-const [mib, gib] = [2 ** 20, 2 ** 30]
+const mib = 2 ** 20
+const gib = 2 ** 30
 const config = defaultStoreConfig
 const clock = { monotonicMs: () => 0 }
 
@@ -56,7 +57,8 @@ void t.test('a store flushes when its memtables reach half of their limit', asyn
   cluster.bootstrap(1)
   cluster.mustPut('first', '1')
   const engine = cluster.machines[0]!.engine!
-  const [stats, flushes] = [engine.stats.bind(engine), t.capture(engine, 'flush', engine.flush.bind(engine))]
+  const stats = engine.stats.bind(engine)
+  const flushes = t.capture(engine, 'flush', engine.flush.bind(engine))
   engine.stats = () => ({ ...stats(), memtableBytes: 32 * mib })
   cluster.world.runFor(3_000)
   t.equal(flushes().length, 1)

@@ -49,7 +49,8 @@ class Staging extends Stores {
 
   /** Stages a file on the leader, and has a majority fetch it. */
   prepare(records: Uint8Array): PreparedIngest {
-    const [leader, fileId] = [this.leader()!, new Uint8Array(16).fill(255)]
+    const leader = this.leader()!
+    const fileId = new Uint8Array(16).fill(255)
     const upload = this.open(leader.id, fileId)
     this.wait(done => upload.add(records, done))
     this.wait(done => upload.seal(done))
@@ -102,7 +103,8 @@ await t.test('callers cannot pass one space check together, and every end releas
 
 await t.test('of uploads that each fit alone, and restart at once when refused, the oldest finishes', async t => {
   const stores = new Staging({ stagedBytesMax: 110_000, ingestBytesPerSecond: 100_000 })
-  let [finished, peakBytes] = [0, 0]
+  let finished = 0
+  let peakBytes = 0
   const write = (upload: FileUpload, page: number): void => {
     upload.add(row(`k${page}`, 10_000), added => {
       peakBytes = Math.max(peakBytes, stores.stagedBytes(1))

@@ -3,10 +3,8 @@ import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } f
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import t from 'tap'
-import type { Test } from 'tap'
-import { startCluster } from '../../src/index.js'
-import type { Cluster } from '../../src/index.js'
+import t, { type Test } from 'tap'
+import { startCluster, type Cluster } from '../../src/index.js'
 import { LiveConfig } from '../../src/config/live.js'
 import { mustLoadConfig } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
@@ -280,7 +278,8 @@ t.test('a store and a node: removed from the cluster', async t => {
 t.test('a store and a node: the PD of another cluster, and a PD that has lost its data', async t => {
   const site = await Site.withCluster(t)
   const [pdAddress, addr] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
-  const [pdFlags, own] = [{ 'client-urls': `http://${pdAddress}` }, { pd: pdAddress, addr }]
+  const pdFlags = { 'client-urls': `http://${pdAddress}` }
+  const own = { pd: pdAddress, addr }
   await (await site.store('s')).stop(0)
   await (await site.node('n', { addr: anyPort, stores: '1' })).stop(0)
   const pd = await site.pd('pd', pdFlags)

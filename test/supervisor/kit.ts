@@ -3,17 +3,16 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Test } from 'tap'
 import { storeId } from '../../src/common/ids.js'
-import { mustLoadConfig } from '../../src/config/load.js'
-import type { ConfigValues } from '../../src/config/load.js'
+import { mustLoadConfig, type ConfigValues } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
 import { LiveConfig } from '../../src/config/live.js'
-import { nodePages } from '../../src/supervisor/node-pages.js'
-import type { NodeFace } from '../../src/supervisor/node-pages.js'
+import { nodePages, type NodeFace } from '../../src/supervisor/node-pages.js'
 import { Layout } from '../../src/supervisor/layout.js'
 import type { StoreMeta } from '../../src/wire/messages.js'
 import { folder } from '../cli/kit.js'
 
-export const [mib, gib] = [2 ** 20, 2 ** 30]
+export const mib = 2 ** 20
+export const gib = 2 ** 30
 export type Keys = Record<string, unknown>
 export const valuesOf = (keys: Keys): ConfigValues =>
   mustLoadConfig(nodeSchema, { flags: {}, keys, machine: { memoryBytes: 64 * gib, memoryLimitBytes: Infinity } })

@@ -6,19 +6,16 @@ import { loadConfig } from '../../src/config/load.js'
 import { nodeSchema } from '../../src/config/node-schema.js'
 import { claimFolder } from '../../src/runtime/files/data-folder.js'
 import { addressValues, assignAddresses, basesOf, withoutTakenPorts } from '../../src/supervisor/addresses.js'
-import { drainStep } from '../../src/supervisor/drain.js'
-import type { DrainPd } from '../../src/supervisor/drain.js'
+import { drainStep, type DrainPd } from '../../src/supervisor/drain.js'
 import { mergeExpositions } from '../../src/supervisor/node-pages.js'
-import { noListeners } from '../../src/supervisor/record.js'
-import type { NodeRecord, StoreRecord } from '../../src/supervisor/record.js'
+import { noListeners, type NodeRecord, type StoreRecord } from '../../src/supervisor/record.js'
 import { automaticCount, dividedValues } from '../../src/supervisor/resources.js'
 import { checkStoreFolder } from '../../src/supervisor/store-folder.js'
 import { usableCores } from '../../src/runtime/process/cpu-limit.js'
 import { cgroupMemoryLimit } from '../../src/runtime/process/memory-limit.js'
 import type { StoreMeta } from '../../src/wire/messages.js'
 import { folder } from '../cli/kit.js'
-import { fillStore, gib, Host, metaOf, mib, valuesOf, write } from './kit.js'
-import type { Keys } from './kit.js'
+import { fillStore, gib, Host, metaOf, mib, valuesOf, write, type Keys } from './kit.js'
 
 t.test('the count follows cores, memory and cgroup limits', async t => {
   const count = (cores: number, gibs: number, disks = 1): number =>
@@ -211,7 +208,8 @@ t.test('folders that are in use, copied, mixed or foreign are refused', async t 
     [['foreign/notes.txt'], /not a folder/],
   ] as const)
     await t.rejects(host.open(dirs), message)
-  const [path, text] = [host.path('a/NODE.json'), readFileSync(host.path('a/NODE.json'), 'utf8')]
+  const path = host.path('a/NODE.json')
+  const text = readFileSync(host.path('a/NODE.json'), 'utf8')
   for (const [damaged, code] of [
     [text.substring(0, 50), 'dataDirDamaged'],
     [text.replace('"slot-1"', '"../other"'), 'dataDirDamaged'],

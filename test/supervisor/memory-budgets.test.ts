@@ -5,8 +5,7 @@ import { largeRequestBytesMax } from '../../src/gateway/kv/large-requests.js'
 import { RunningRequests } from '../../src/gateway/kv/running-requests.js'
 import type { Value } from '../../src/config/fields.js'
 import { loadConfig } from '../../src/config/load.js'
-import { storeSchema, storeSettings } from '../../src/config/store-schema.js'
-import type { StoreSettings } from '../../src/config/store-schema.js'
+import { storeSchema, storeSettings, type StoreSettings } from '../../src/config/store-schema.js'
 import { dividedValues } from '../../src/supervisor/resources.js'
 
 const mib = 1 << 20

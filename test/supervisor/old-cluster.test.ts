@@ -1,6 +1,5 @@
 /** `karst node` and `karst ctl` beside servers below the floor, which are stubs on loopback that announce no features. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { drawClusterSecret } from '../../src/security/cluster-secret.js'
 import { openNodeEnv } from '../../src/server/process/node-env.js'
 import { NodePd } from '../../src/supervisor/node-pd.js'
@@ -10,7 +9,8 @@ import { protocolVersion } from '../../src/wire/messages.js'
 import { karst } from '../cli/kit.js'
 import { metaOf } from './kit.js'
 
-const [secret, log] = [drawClusterSecret(), (): void => {}]
+const secret = drawClusterSecret()
+const log = (): void => {}
 const refusal = /runs a release of karst before 0\.8\.0/
 
 async function oldServer(t: Test, role: 'pd' | 'store', nodeId: number): Promise<string> {

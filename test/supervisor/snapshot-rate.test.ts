@@ -8,7 +8,8 @@ import { snapshotRateLimit } from '../../src/supervisor/resources.js'
 import { StoreProcess } from '../../src/supervisor/store-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 
-const [kib, mib] = [1 << 10, 1 << 20]
+const kib = 1 << 10
+const mib = 1 << 20
 const all = { bytesPerSecond: Number.MAX_SAFE_INTEGER, isUrgent: true }
 
 /** The lender of a node with 32 stores. */

@@ -1,11 +1,9 @@
 /** How a node watches a store's process. A small script stands in for the store. */
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { aliveMs } from '../../src/supervisor/messages.js'
-import { restartDelayMs, StoreProcess } from '../../src/supervisor/store-process.js'
-import type { StoreProcessOptions } from '../../src/supervisor/store-process.js'
+import { restartDelayMs, StoreProcess, type StoreProcessOptions } from '../../src/supervisor/store-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder } from '../cli/kit.js'
 

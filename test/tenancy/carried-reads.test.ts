@@ -19,7 +19,8 @@ function isAdmitted(reads: CarriedReads): boolean {
 }
 
 void t.test("a tenant's prewrite may name reads only in its keyspace", async t => {
-  const [own, other] = [spaceOf('txn', 5), spaceOf('txn', 6)]
+  const own = spaceOf('txn', 5)
+  const other = spaceOf('txn', 6)
   t.ok(isAdmitted({ readKeys: [keyIn(5)], readBounds: [own.start, own.end] }))
   t.notOk(isAdmitted({ readKeys: [keyIn(5), keyIn(6)] }))
   t.notOk(isAdmitted({ readBounds: [other.start, other.end] }))

@@ -1,7 +1,6 @@
 import t from 'tap'
 import { closureChanges, rangesToClose } from '../../src/meta/closure.js'
-import { restoreChange } from '../../src/meta/keyspace-restores.js'
-import type { RestoreJob } from '../../src/meta/keyspace-restores.js'
+import { restoreChange, type RestoreJob } from '../../src/meta/keyspace-restores.js'
 import { defaultKeyspace, keyspaceChange } from '../../src/meta/keyspaces.js'
 import { Registry } from '../../src/meta/registry.js'
 import { fromHex } from '../../src/common/encoding/bytes.js'
@@ -92,7 +91,8 @@ function closedAmong(source: ReturnType<typeof sourceWith>, spaces: readonly str
 }
 
 t.test("a cluster's restore closes the keyspaces that it fills, with V1's and TiDB's, and no others", t => {
-  const [v1, records] = ['78fffffe', '72ffffff']
+  const v1 = '78fffffe'
+  const records = '72ffffff'
   const spaces = ['6d', '74', '72000000', '720000ff', '72000100', records, '78000000', '780000ff', '78000100', v1]
   t.same(closedAmong(sourceWith(['78000000']), spaces), ['72000000', '78000000'])
   t.same(closedAmong(sourceWith(['720000ff']), spaces), ['720000ff', '780000ff'])

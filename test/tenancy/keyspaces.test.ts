@@ -8,15 +8,17 @@ import { DirectoryStorage } from '../../src/backup/storage/directory.js'
 import { defaultKeyspace, keyspaceChange, keyspaceRanges } from '../../src/meta/keyspaces.js'
 import { Registry } from '../../src/meta/registry.js'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { KeyspaceState } from '../../src/kvproto/generated/keyspacepb.js'
-import type { KeyspaceService, WatchKeyspacesResponse } from '../../src/kvproto/generated/keyspacepb.js'
+import {
+  KeyspaceState,
+  type KeyspaceService,
+  type WatchKeyspacesResponse,
+} from '../../src/kvproto/generated/keyspacepb.js'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { connect } from '../../src/client/connect/connection.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { checksumOf, onCluster } from '../backup/kit.js'
-import { karst } from '../cli/kit.js'
-import type { Run } from '../cli/kit.js'
+import { karst, type Run } from '../cli/kit.js'
 import { FeedClient, multiplexed } from '../gateway/cdc/feed-client.js'
 import { GrpcClient } from '../gateway/grpc-client.js'
 import { GrpcCluster } from '../gateway/grpc-cluster.js'
@@ -172,7 +174,8 @@ await t.test('a change feed pauses while its keyspace is disabled, and cannot mi
     return feed.errors[0]!.error
   }
   const from = await grpc.timestamp()
-  const [own, wide] = [follow(from), follow(from, {})]
+  const own = follow(from)
+  const wide = follow(from, {})
   for (const feed of [own, wide]) await feed.untilResolved(from)
   await ctl('disable', 'fed')
   for (const feed of [own, follow(from)]) t.match(await errorOf(feed), { serverIsBusy: { reason: /is disabled/ } })

@@ -2,10 +2,8 @@
 import t from 'tap'
 import type { Ts } from '../../src/common/ids.js'
 import { runNumberOf } from '../../src/meta/files/restore-record.js'
-import { parseKeyspaceRestore, restoreChange } from '../../src/meta/keyspace-restores.js'
-import type { UnfinishedRestore } from '../../src/meta/keyspace-restores.js'
-import { defaultKeyspace, keyspaceChange } from '../../src/meta/keyspaces.js'
-import type { KeyspaceState } from '../../src/meta/keyspaces.js'
+import { parseKeyspaceRestore, restoreChange, type UnfinishedRestore } from '../../src/meta/keyspace-restores.js'
+import { defaultKeyspace, keyspaceChange, type KeyspaceState } from '../../src/meta/keyspaces.js'
 import { Registry } from '../../src/meta/registry.js'
 import * as machine from '../../src/meta/restore-machine.js'
 

@@ -18,7 +18,8 @@ import { grpc, roleKeys } from '../security/kit.js'
 useSteadyClock()
 
 const ca = await new TestAuthority(folder(t)).create()
-const [node, writer] = [await ca.issue('node'), await ca.issue('writer')]
+const node = await ca.issue('node')
+const writer = await ca.issue('writer')
 const cluster = await startCluster({
   stores: 1,
   tls: node,

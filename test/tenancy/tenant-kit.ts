@@ -3,12 +3,9 @@ import type { Test } from 'tap'
 import { concatBytes, emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { isRegionError } from '../../src/common/errors.js'
-import { peerId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
-import { keyModes } from '../../src/common/tenant.js'
-import type { KeyMode } from '../../src/common/tenant.js'
-import { startCluster } from '../../src/server/cluster.js'
-import type { ClusterOptions } from '../../src/server/cluster.js'
+import { peerId, type Ts } from '../../src/common/ids.js'
+import { keyModes, type KeyMode } from '../../src/common/tenant.js'
+import { startCluster, type ClusterOptions } from '../../src/server/cluster.js'
 import type { Connection } from '../../src/client/connect/connection.js'
 import { TestAuthority } from '../../src/security/test-authority.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -16,7 +13,9 @@ import type { RegionRoute, RequestContext, Requests, RpcName, RpcResult } from '
 import { folder } from '../cli/kit.js'
 import { roleKeys } from '../security/kit.js'
 
-export const [below, own, above] = [1, 2, 3]
+export const below = 1
+export const own = 2
+export const above = 3
 
 export const keyOf = (mode: KeyMode, keyspace: number, text: string): Uint8Array =>
   concatBytes(Uint8Array.of(keyModes[mode], 0, 0, keyspace), utf8(text))
@@ -62,7 +61,8 @@ export const prewriteOf = (
 
 export async function startTenantCluster(t: Test, options: ClusterOptions = {}) {
   const ca = await new TestAuthority(folder(t)).create()
-  const [node, tls] = [await ca.issue('node'), await ca.issue('tenant')]
+  const node = await ca.issue('node')
+  const tls = await ca.issue('tenant')
   const cluster = await startCluster({
     stores: 1,
     tls: node,

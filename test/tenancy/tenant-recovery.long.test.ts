@@ -20,7 +20,8 @@ t.test('a restore brings the grants back, and a rebuilt PD has none', async t =>
     karst([...args, '--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath])
   await admin.pd.setGrants([{ name: 'tenant', keyspace: own, access: 'read-only' }])
   await source.client({ keyspace: own, timeoutMs: patienceMs }).raw.put('k', 'saved')
-  const [location, dataDir] = [folder(t), folder(t)]
+  const location = folder(t)
+  const dataDir = folder(t)
   t.match(await run('backup', 'create', location, '--pd', source.pdAddresses[0]!), { code: 0 })
   await source.close()
 
@@ -29,7 +30,8 @@ t.test('a restore brings the grants back, and a rebuilt PD has none', async t =>
   const config = { ...roleKeys, 'security.cluster-secret-file': secret }
   const target = await startCluster({ stores: 1, tls: node, dataDir, pdConfig: config, storeConfig: config })
   try {
-    const [pd, store] = [target.pdAddresses[0]!, target.stores[0]!]
+    const pd = target.pdAddresses[0]!
+    const store = target.stores[0]!
     t.match(await run('backup', 'restore', location, '--pd', pd), { code: 0 })
     const { raw } = target.client({ tls, keyspace: own, timeoutMs: patienceMs })
     t.same(await raw.get('k'), utf8('saved'))

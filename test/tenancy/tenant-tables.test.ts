@@ -1,12 +1,10 @@
 /** Walks the three tables with a tenant's certificate. Everything of the other application contains `marker`, which no response may. */
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import { connect } from 'node:http2'
-import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2'
+import { connect, type ClientHttp2Session, type IncomingHttpHeaders } from 'node:http2'
 import { Agent, request as httpsRequest } from 'node:https'
 import { text as bodyOf } from 'node:stream/consumers'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
@@ -14,19 +12,16 @@ import { PackedRows } from '../../src/common/encoding/rows.js'
 import type { Ts } from '../../src/common/ids.js'
 import type { KeyMode } from '../../src/common/tenant.js'
 import { Status } from '../../src/gateway/grpc/call.js'
-import { methodRows } from '../../src/gateway/methods.js'
-import type { NamedMethod } from '../../src/gateway/methods.js'
+import { methodRows, type NamedMethod } from '../../src/gateway/methods.js'
 import { savedSafePointKey } from '../../src/gateway/pd/pd-safe-points.js'
 import { tenantRuleAt } from '../../src/gateway/tenant-rules.js'
 import { APIVersion } from '../../src/kvproto/generated/kvrpcpb.js'
-import { methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { pageRoutes, pdPrefix, pdRoutes } from '../../src/http/routes.js'
 import { tenantRoutes } from '../../src/http/tenant-routes.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import type { RegionRoute, Requests, RpcName } from '../../src/wire/messages.js'
-import { requestRows } from '../../src/wire/requests.js'
-import type { NamedRow } from '../../src/wire/requests.js'
+import { requestRows, type NamedRow } from '../../src/wire/requests.js'
 import { tenantRules } from '../../src/wire/tenant-rules.js'
 import { framed } from '../gateway/raw-grpc.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -39,10 +34,13 @@ useSteadyClock()
 /** Short enough to stay in one piece in an engine key. */
 const marker = 'ZQXJ'
 const { ca, cluster, node, tls, admin, routeOf, call, send, split } = await startTenantCluster(t)
-const [store, pdAddress, pdGrpc] = [cluster.stores[0]!, cluster.pdAddresses[0]!, cluster.pdGrpcAddresses[0]!]
+const store = cluster.stores[0]!
+const pdAddress = cluster.pdAddresses[0]!
+const pdGrpc = cluster.pdGrpcAddresses[0]!
 
 for (const keyspace of [below, own, above]) {
-  const [client, text] = [cluster.client({ keyspace, timeoutMs: patienceMs }), keyspace === own ? 'a' : marker]
+  const client = cluster.client({ keyspace, timeoutMs: patienceMs })
+  const text = keyspace === own ? 'a' : marker
   await client.raw.put(text, text)
   await client.transact(txn => {
     txn.put(text, text)
@@ -52,7 +50,8 @@ for (const keyspace of [below, own, above]) {
     for (const mode of ['raw', 'txn'] as const) await split(keyOf(mode, keyspace, `${marker}-split`))
 }
 const lockedAt = await admin.pd.tso(1)
-const [foreignPrimary, spanning] = [keyOf('txn', above, `${marker}-lock`), keyOf('txn', own, 'b')]
+const foreignPrimary = keyOf('txn', above, `${marker}-lock`)
+const spanning = keyOf('txn', own, 'b')
 for (const key of [foreignPrimary, spanning])
   await send(admin, key, 'KvPrewrite', prewriteOf(key, foreignPrimary, lockedAt))
 await admin.pd.setGcBarrier({ owner: marker, ts: lockedAt, ttlMs: 600_000, reason: marker })
@@ -62,7 +61,8 @@ await admin.pd.setGrants([
   { name: 'tenant', keyspace: own, access: 'read-write' },
   { name: 'tenant-reader', keyspace: own, access: 'read-only' },
 ])
-const [tenant, reader] = [cluster.connection({ tls }), cluster.connection({ tls: readerTls })]
+const tenant = cluster.connection({ tls })
+const reader = cluster.connection({ tls: readerTls })
 
 function textOf(value: unknown): string {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1')
@@ -195,7 +195,8 @@ t.test("karst's protocol", async t => {
             : one
         })
         const outcome = result.ok ? 'ok' : result.error.kind
-        const [what, text] = [`${name} ${aim}`, textOf(result)]
+        const what = `${name} ${aim}`
+        const text = textOf(result)
         if (aim === 'misrouted' || aim === 'stale') outcomes.check(outcome !== 'PermissionDenied', what, text)
         // The sample's plan is not valid. Its handler refuses bounds in another keyspace too.
         else if (name === 'Query' && aim !== 'other')

@@ -7,14 +7,12 @@ import { PermissionDeniedError } from '../../src/client/errors.js'
 import { grantChange } from '../../src/meta/grants.js'
 import { Registry } from '../../src/meta/registry.js'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
-import { composeTs, physicalOf } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../../src/common/ids.js'
 import { spaceOf, tenantLimits } from '../../src/common/tenant.js'
 import { Status } from '../../src/gateway/grpc/call.js'
 import { APIVersion } from '../../src/kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../src/kvproto/generated/kvrpcpb.js'
-import { methodsOf } from '../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../src/kvproto/proto-codec.js'
+import { methodsOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { startCluster } from '../../src/server/cluster.js'
 import { clientTls } from '../../src/client/connect/connection.js'
 import { NodeTls } from '../../src/security/node-tls.js'
@@ -196,7 +194,9 @@ t.test('a forwarded call keeps its limits', async t => {
 
 t.test("a start timestamp of another keyspace's transaction does not reach it", async t => {
   const { connection } = await tenantOf(30)
-  const [theirs, mine, startTs] = [keyOf('txn', 31, 'k'), keyOf('txn', 30, 'k'), await admin.pd.tso(1)]
+  const theirs = keyOf('txn', 31, 'k')
+  const mine = keyOf('txn', 30, 'k')
+  const startTs = await admin.pd.tso(1)
   await send(admin, theirs, 'KvPrewrite', { ...prewriteOf(theirs, theirs, startTs), lockTtl: 600_000n })
   t.match(await send(connection, mine, 'KvPrewrite', prewriteOf(mine, mine, startTs)), {
     value: { errors: { length: 0 } },
@@ -242,7 +242,10 @@ t.test('a tenant holds GC back only for a limited time', async t => {
 
   // Locks that no outcome fits: a primary that names another, and an async commit whose secondary has committed too early.
   const [a, b, c, d, e, f] = ['a', 'b', 'c', 'd', 'e', 'f'].map(text => keyOf('txn', 40, text))
-  const [first, second, commitTs, target] = [await hoursAgo(5), await hoursAgo(4), await hoursAgo(3), await hoursAgo(2)]
+  const first = await hoursAgo(5)
+  const second = await hoursAgo(4)
+  const commitTs = await hoursAgo(3)
+  const target = await hoursAgo(2)
   t.match(await send(connection, a!, 'KvPrewrite', prewriteOf(a!, b!, first)), {
     value: { errors: [{ kind: 'Abort', detail: /start a new one/ }] },
   })
@@ -262,7 +265,8 @@ t.test('a tenant holds GC back only for a limited time', async t => {
     return undefined
   })
   for (const key of [e!, f!, d!]) {
-    const [secondaries, minCommitTs] = [key === d ? [e!, f!] : [], await admin.pd.tso(1)]
+    const secondaries = key === d ? [e!, f!] : []
+    const minCommitTs = await admin.pd.tso(1)
     await send(admin, a!, 'KvPrewrite', { ...prewriteOf(key, d!, second), secondaries, minCommitTs, lockTtl })
   }
   t.match(await send(admin, a!, 'KvCommit', { keys: [e!], startTs: second, commitTs }), {
@@ -279,8 +283,11 @@ t.test('a tenant holds GC back only for a limited time', async t => {
 
 t.test('a tenant cannot commit over a version', async t => {
   const { connection } = await tenantOf(45)
-  const [key, other] = [keyOf('txn', 45, 'k'), keyOf('txn', 45, 'other')]
-  const [asPrimary, asSecondary, first] = [await admin.pd.tso(1), await admin.pd.tso(1), await admin.pd.tso(1)]
+  const key = keyOf('txn', 45, 'k')
+  const other = keyOf('txn', 45, 'other')
+  const asPrimary = await admin.pd.tso(1)
+  const asSecondary = await admin.pd.tso(1)
+  const first = await admin.pd.tso(1)
   let commitTs: Ts | undefined
   const write = async (startTs: Ts, primary: Uint8Array, text: string) => {
     const prewrite = prewriteOf(key, primary, startTs)
@@ -344,7 +351,8 @@ t.test('a call that is forwarded to a store before it has its grants can be retr
   const own = await startTenantCluster(t, { stores: 2 })
   const tls = await own.ca.issue('relayed')
   await own.admin.pd.setGrants([{ name: 'relayed', keyspace: 7, access: 'read-write' }])
-  const [proxy, target] = [own.cluster.stores[0]!, own.cluster.stores[1]!]
+  const proxy = own.cluster.stores[0]!
+  const target = own.cluster.stores[1]!
   const { env, close } = openClientEnv({ name: 'tunnel', log: () => {}, tls: clientTls(tls) })
   t.teardown(close)
   const hello = { protocolVersion, clusterId: 0n, role: 'client', nodeId: 0, forwardTo: target.address } as const

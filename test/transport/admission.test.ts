@@ -2,8 +2,7 @@
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
-import { Admission } from '../../src/transport/incoming/admission.js'
-import type { ListenerLimits } from '../../src/transport/incoming/admission.js'
+import { Admission, type ListenerLimits } from '../../src/transport/incoming/admission.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -52,7 +51,8 @@ t.test("unauthenticated connections and clients leave the peers' share free; clo
 })
 
 t.test('clients above the limit are sent away with a reason, and a healthy one goes on', async t => {
-  const [server, client] = [realNode('server', limits), realNode('client')]
+  const server = realNode('server', limits)
+  const client = realNode('client')
   t.teardown(() => {
     client.close()
     server.close()

@@ -13,8 +13,7 @@ import {
 } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
-import { FrameKind } from '../../src/wire/messages.js'
-import type { Hello, RaftEnvelope, Requests, RpcName } from '../../src/wire/messages.js'
+import { FrameKind, type Hello, type RaftEnvelope, type Requests, type RpcName } from '../../src/wire/messages.js'
 import { secret } from './real.js'
 
 function made(write: (w: FrameWriter) => void): Uint8Array {

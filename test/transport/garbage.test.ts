@@ -8,8 +8,7 @@ import { PackedRows } from '../../src/common/encoding/rows.js'
 import { transportLimits } from '../../src/transport/limits.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { FrameReader } from '../../src/wire/frame.js'
-import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
-import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
+import { listenRpc, type RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import { rounds } from '../long.js'
 import { seed } from '../seed.js'
 import { useSteadyClock } from '../steady-clock.js'
@@ -107,7 +106,8 @@ function offer(garbage: Uint8Array): Promise<'ended' | 'served'> {
 
 t.test(`${garbageCount} mutated messages (--seed=${seed} repeats)`, async t => {
   const mutator = new Mutator(seed)
-  const [damagesBefore, healthyBefore] = [damages(), healthyCalls]
+  const damagesBefore = damages()
+  const healthyBefore = healthyCalls
   const ends = { ended: 0, served: 0 }
   let left = garbageCount
   await Promise.all(

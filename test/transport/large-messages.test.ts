@@ -1,11 +1,9 @@
 /** The limit of 16 KiB on a WebSocket message to a server, on both WebSocket servers. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { WebSocket } from 'ws'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
-import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
-import type { ListenerLimits } from '../../src/transport/incoming/admission.js'
+import { defaultListenerLimits, type ListenerLimits } from '../../src/transport/incoming/admission.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { useSteadyClock } from '../steady-clock.js'

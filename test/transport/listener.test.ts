@@ -1,13 +1,10 @@
 /** The listener with unauthenticated clients: incomplete input and connections are limited, and a close gives its reason. */
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
-import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
-import type { ListenerLimits } from '../../src/transport/incoming/admission.js'
-import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'
-import type { ServerBudgets } from '../../src/transport/limits.js'
+import { defaultListenerLimits, type ListenerLimits } from '../../src/transport/incoming/admission.js'
+import { defaultBudgets, transportLimits, type ServerBudgets } from '../../src/transport/limits.js'
 import { openFiles } from '../../src/transport/sockets/open-files.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
@@ -15,8 +12,7 @@ import { messagesToServer } from '../../src/transport/sockets/ws-message.js'
 import { useSteadyClock } from '../steady-clock.js'
 import { context } from '../wire/samples.js'
 import { helloFrame, requestFrame } from './frames.js'
-import { hello, patienceMs, realNode, secret, until, usedSockets, waitMs } from './real.js'
-import type { RealNode } from './real.js'
+import { hello, patienceMs, realNode, secret, until, usedSockets, waitMs, type RealNode } from './real.js'
 
 useSteadyClock()
 
@@ -130,7 +126,8 @@ t.test('partial frames of unauthenticated clients share one budget, and use no m
 
 t.test('a frame that is not completed in time is refused with a message; a timely one is served', async t => {
   const { address, served } = await serve(t, { unfinishedMsMax: 3_000 })
-  const [slow, quick] = [await greeted(address), await greeted(address)]
+  const slow = await greeted(address)
+  const quick = await greeted(address)
   const bytes = put(100 * kib)
   slow.socket.write(bytes.subarray(0, 50 * kib))
   quick.socket.write(bytes.subarray(0, 50 * kib))

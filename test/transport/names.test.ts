@@ -1,12 +1,9 @@
 /** Host names, with real sockets on loopback and virtual time. `dns.lookup` is replaced, so no name server is asked. */
-import dns from 'node:dns'
-import type { LookupAddress } from 'node:dns'
+import dns, { type LookupAddress } from 'node:dns'
 import { once } from 'node:events'
-import { createServer } from 'node:http2'
-import type { ServerHttp2Stream } from 'node:http2'
+import { createServer, type ServerHttp2Stream } from 'node:http2'
 import { setImmediate } from 'node:timers/promises'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { createPdClient } from '../../src/client/pd-client.js'
 import { Detour } from '../../src/client/routing/detour.js'
 import { openConnection } from '../../src/client/connect/connection.js'
@@ -15,8 +12,14 @@ import type { RegionId } from '../../src/common/ids.js'
 import { err, ok } from '../../src/common/result.js'
 import { Forwarder, forwardedHostHeader } from '../../src/gateway/grpc/forwarder.js'
 import type { Http2Stream } from '../../src/gateway/grpc/http2-stream.js'
-import { attemptOf, expecting, storeRef } from '../../src/transport/api.js'
-import type { CallOptions, NodeRef, RpcChannel } from '../../src/transport/api.js'
+import {
+  attemptOf,
+  expecting,
+  storeRef,
+  type CallOptions,
+  type NodeRef,
+  type RpcChannel,
+} from '../../src/transport/api.js'
 import { defaultListenerLimits } from '../../src/transport/incoming/admission.js'
 import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
 import { ChannelCache } from '../../src/transport/outgoing/channel-cache.js'
@@ -26,7 +29,8 @@ import { freePorts } from '../../src/verify/free-ports.js'
 import { FakeEnv, FakeWorld } from './fake.js'
 import { hello, realNode, secret, until } from './real.js'
 
-const [first, second] = ['127.0.0.1', '127.0.0.2']
+const first = '127.0.0.1'
+const second = '127.0.0.2'
 
 /** A host whose sockets are real, and whose name server responds when the test says so. */
 class Host extends FakeEnv {

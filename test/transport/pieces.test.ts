@@ -2,11 +2,9 @@
 import t from 'tap'
 import { ok } from '../../src/common/result.js'
 import { defaultBudgets, transportLimits } from '../../src/transport/limits.js'
-import { listenRpc } from '../../src/transport/incoming/rpc-server.js'
-import type { RpcServer } from '../../src/transport/incoming/rpc-server.js'
+import { listenRpc, type RpcServer } from '../../src/transport/incoming/rpc-server.js'
 import { context } from '../wire/samples.js'
-import { FakeWorld } from './fake.js'
-import type { FakeEnd } from './fake.js'
+import { FakeWorld, type FakeEnd } from './fake.js'
 import { describe, helloFrame, join, requestFrame } from './frames.js'
 import { hello, secret } from './real.js'
 
@@ -102,7 +100,8 @@ t.test('frames are served however the stream is cut', async t => {
 
 t.test('a frame that is not finished in time closes its connection with a message; others continue', async t => {
   const { world, rpc, client } = await serve()
-  const [slow, healthy] = [client(), client()]
+  const slow = client()
+  const healthy = client()
   slow.end.send(put(1, 100 * kib).subarray(0, 90 * kib))
   world.run(unfinishedMsMax - 2_000)
   t.notOk(slow.isEnded())

@@ -1,6 +1,5 @@
 /** What only separate processes show: a killed server, its port taken up again at once, the end of a process. */
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { utf8 } from '../../src/common/encoding/bytes.js'

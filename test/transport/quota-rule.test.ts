@@ -1,6 +1,5 @@
 import t from 'tap'
-import { Quota } from '../../src/common/flow/quota.js'
-import type { Client } from '../../src/common/flow/quota.js'
+import { Quota, type Client } from '../../src/common/flow/quota.js'
 import { certified } from '../clients.js'
 
 /** @returns how many the client got */

@@ -53,7 +53,8 @@ async function serve(handlers: RpcHandlers, budgets = defaultBudgets) {
     { as = hello('client'), isStalled = false }: { as?: Hello; isStalled?: boolean } = {},
   ) => {
     identity = role && certified(role, role).identity
-    const [heard, greeting] = [[] as string[], new Greeting(as)]
+    const heard = [] as string[]
+    const greeting = new Greeting(as)
     world.env('raw').network.dial('store:1', {
       onMessage: bytes => {
         heard.push(...outcomesOf(bytes))

@@ -1,7 +1,6 @@
 /** Which errors of a dialled socket count as failures of TLS. */
 import { once } from 'node:events'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { connect } from 'node:tls'
 import t from 'tap'
 import { tlsProblem } from '../../src/transport/tls/tls-errors.js'

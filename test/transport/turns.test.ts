@@ -10,8 +10,7 @@ import { turnUnits, frameUnits } from '../../src/transport/incoming/turns.js'
 import type { Hello, RpcResult } from '../../src/wire/messages.js'
 import { rounds } from '../long.js'
 import { context, envelopes } from '../wire/samples.js'
-import { FakeWorld } from './fake.js'
-import type { FakeEnd, FakeEnv } from './fake.js'
+import { FakeWorld, type FakeEnd, type FakeEnv } from './fake.js'
 import { Greeting, cancelFrame, describe, emptyFrame, helloFrame, join, raftFrame, requestFrame } from './frames.js'
 import { hello, secret } from './real.js'
 
@@ -114,7 +113,8 @@ const framesOfTurn = turnUnits / frameUnits
 t.test("PD decodes one store's large input in each iteration, in order, and others' small requests first", async t => {
   const s = await new Setup().serve({}, 'pd')
   const stores = Array.from({ length: 9 }, (_, at) => s.connect(hello('store', 2 + at)))
-  const [client, quiet] = [s.connect(), stores.pop()!]
+  const client = s.connect()
+  const quiet = stores.pop()!
   const served: number[] = []
   const { defer } = s.env
   s.env.defer = run => {
@@ -253,7 +253,8 @@ t.test('a large read starts when there is memory for its response; all are serve
       respond(ok({ rows: PackedRows.of([{ key: utf8('k'), value: page }]), more: true }))
     },
   })
-  const [slow, reads] = [s.connect(), rounds(16, 300)]
+  const slow = s.connect()
+  const reads = rounds(16, 300)
   slow.server.isStalled = true
   for (let id = 1; id <= reads; id++) slow.say(scan(id))
   slow.say(ping(999))

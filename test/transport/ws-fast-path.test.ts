@@ -5,8 +5,7 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import t from 'tap'
-import { WebSocketServer } from 'ws'
-import type { WebSocket } from 'ws'
+import { WebSocketServer, type WebSocket } from 'ws'
 import { receiveMessages } from '../../src/transport/sockets/ws-fast-path.js'
 
 const payloadBytesMax = 300
@@ -54,7 +53,8 @@ async function run(isFast: boolean, steps: readonly Step[], head: Buffer = Buffe
     },
   }) as Socket
   // What Node's sockets have for the option `onread`.
-  const [bufferKey, callbackKey] = [Symbol('kBuffer'), Symbol('kBufferCb')]
+  const bufferKey = Symbol('kBuffer')
+  const callbackKey = Symbol('kBufferCb')
   const onread: Record<symbol, unknown> = { [bufferKey]: null, [callbackKey]: null }
   const internals = Object.assign(tcp, onread, { _handle: { useUserBuffer: () => {} } })
   const read = (bytes: Buffer): void => {

@@ -1,5 +1,4 @@
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import type { KeyError } from '../../src/common/keys/key-error.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
@@ -9,8 +8,7 @@ import { prefetch } from '../../src/mvcc/prefetch.js'
 import type { GetResult, GetRead, ScanResult, ScanRead } from '../../src/mvcc/read.js'
 import { readKeys, scanKeys } from '../../src/mvcc/reader.js'
 import { Reader } from '../../src/mvcc/visibility.js'
-import { decide } from '../../src/txn/actions/decide.js'
-import type { Action, Decision } from '../../src/txn/actions/decide.js'
+import { decide, type Action, type Decision } from '../../src/txn/actions/decide.js'
 
 /** The least that a scheduler must do around the actions: fetch, decide, write; here without latches, as nothing waits. */
 export class ActionStore {

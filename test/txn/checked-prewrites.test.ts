@@ -1,8 +1,7 @@
 /** Prewrites that carry reads, at one region's leader. */
 import t from 'tap'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { peerId, regionId, storeId, type Ts } from '../../src/common/ids.js'
 import { tsMax, tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Requests } from '../../src/wire/messages.js'
 import type { CarriedReads } from '../../src/wire/txn-messages.js'
@@ -103,7 +102,10 @@ for (const [name, reads] of Object.entries({ key: ofKey, range: ofRange })) {
 
   void t.test(`${name}: the check includes the commit timestamp`, async t => {
     const kit = new Kit(reads)
-    const [first, second, third, issuedTs] = [kit.now(), kit.now(), kit.now(), kit.now()]
+    const first = kit.now()
+    const second = kit.now()
+    const third = kit.now()
+    const issuedTs = kit.now()
     const commitTs = kit.send1pc(kit.derive('a', 'b', first, issuedTs))
     t.equal(kit.send1pc(kit.derive('c', 'd', second, issuedTs)), commitTs)
     t.equal(kit.send1pc(kit.derive('b', 'a', third, issuedTs)), tsZero)
@@ -206,7 +208,8 @@ void t.test('what the leader cannot check takes two phases', async t => {
   t.equal(kit.send1pc({ ...kit.derive('a', 'b'), readBounds: bounds }), tsZero, 'more than one request checks')
   const mutations = [put('c', '', { op: 'CheckNotExists' })]
   t.equal(kit.send1pc({ ...kit.derive('a', 'c'), mutations }), tsZero, 'a mutation without a record')
-  const [readTs, safePoint] = [kit.now(), kit.now()]
+  const readTs = kit.now()
+  const safePoint = kit.now()
   for (const { store } of kit.cluster.machines) store!.onSafePoint(safePoint)
   t.equal(kit.send1pc({ ...kit.derive('a', 'd'), readTs }), tsZero, 'a snapshot below the safe point')
 })
@@ -259,7 +262,8 @@ void t.test('commits do not keep waiting for a silent store, and try it again la
 
 void t.test('a check for another store raises max_ts only to what PD has issued', async t => {
   const kit = new Kit()
-  const [early, readTs] = [kit.now(), kit.now()]
+  const early = kit.now()
+  const readTs = kit.now()
   const commitTs = tsNext(kit.now())
   const check = { keys: [key('a')], bounds: [], readTs, commitTs, passedLocks: [] }
   t.strictSame(kit.must('KvCheckCarriedReads', check).errors, [])

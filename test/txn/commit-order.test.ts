@@ -1,7 +1,6 @@
 /** A commit is above the newest version of each of its keys, even if that version's calculated timestamp is ahead of PD. */
 import t from 'tap'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { tsNext, tsZero } from '../../src/common/keys/ts-codec.js'
 import { runCommitOrderDrill } from '../../src/sim/cluster/commit-order-drill.js'
 import type { Requests } from '../../src/wire/messages.js'

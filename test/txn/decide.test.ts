@@ -3,8 +3,7 @@ import { utf8 } from '../../src/common/encoding/bytes.js'
 import { ok } from '../../src/common/result.js'
 import { ConcurrencyManager } from '../../src/mvcc/concurrency-manager.js'
 import { encodeLock, LockType, newLock } from '../../src/mvcc/lock.js'
-import { decide, readLock } from '../../src/txn/actions/decide.js'
-import type { Action } from '../../src/txn/actions/decide.js'
+import { decide, readLock, type Action } from '../../src/txn/actions/decide.js'
 import { tsAt } from './action-store.js'
 
 const startTs = tsAt(1)

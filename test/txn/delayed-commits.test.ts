@@ -6,8 +6,7 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsNext, tsPrevious, tsZero } from '../../src/common/keys/ts-codec.js'
 import { commitDelays } from '../../src/txn/commit/delayed-commits.js'
 import type { Requests } from '../../src/wire/messages.js'
-import { key, put, TxnStores } from './stores.js'
-import type { Asked } from './stores.js'
+import { key, put, TxnStores, type Asked } from './stores.js'
 
 type Commit = Omit<Requests['KvCommit'], 'context'>
 /** Enough for a Raft round, and less than any delay. */
@@ -40,7 +39,8 @@ class Busy extends TxnStores {
 
   /** Prewrites keys of a transaction whose primary is in another region. @returns their commit */
   secondary(names: string | readonly string[], more: Partial<Requests['KvPrewrite']> = {}): Commit {
-    const [startTs, mutations] = [this.now(), [names].flat().map(name => put(name, name))]
+    const startTs = this.now()
+    const mutations = [names].flat().map(name => put(name, name))
     this.must('KvPrewrite', this.prewriteOf(startTs, mutations, { primary: key('primary'), ...more }))
     return { keys: mutations.map(one => one.key), startTs, commitTs: this.now() }
   }
@@ -99,7 +99,8 @@ class Busy extends TxnStores {
 
 t.test('secondary commits share one entry with a later prewrite, each at its own timestamp', async t => {
   const stores = new Busy()
-  const [a, b] = [stores.secondary('a'), stores.secondary(['b', 'c'])]
+  const a = stores.secondary('a')
+  const b = stores.secondary(['b', 'c'])
   const before = stores.lastIndex
   const asked = [stores.ask('KvCommit', a), stores.ask('KvCommit', b)]
   t.equal(stores.after(commitDelays.minMs, ...asked), 'waiting,waiting')
@@ -112,10 +113,8 @@ t.test('secondary commits share one entry with a later prewrite, each at its own
 t.test('the delay is bounded in time and in keys, and a quiet region has none', async t => {
   const stores = new Busy()
   t.equal(stores.after(commitDelays.maxMs + roundMs, stores.ask('KvCommit', stores.secondary('a'))), 'ok')
-  const [b, many] = [
-    stores.secondary('b'),
-    stores.secondary(Array.from({ length: commitDelays.keysMax }, (_, at) => `many${at}`)),
-  ]
+  const b = stores.secondary('b')
+  const many = stores.secondary(Array.from({ length: commitDelays.keysMax }, (_, at) => `many${at}`))
   t.equal(stores.after(roundMs, stores.ask('KvCommit', b), stores.ask('KvCommit', many)), 'ok,waiting')
   stores.run(1_000)
   t.equal(stores.after(roundMs, stores.ask('KvCommit', stores.secondary('c'))), 'ok')
@@ -160,7 +159,10 @@ t.test('so it is if only the minCommitTs of other prewrites shows that, unless o
       'KvPrewrite',
       stores.prewriteOf(startTs, [put(name, name)], { secondaries: [key('elsewhere')], minCommitTs }),
     )
-  const [a, b, c, d] = [stores.now(), stores.now(), stores.now(), stores.now()]
+  const a = stores.now()
+  const b = stores.now()
+  const c = stores.now()
+  const d = stores.now()
   const [first] = [prewrite('a', a, tsNext(stores.now())), prewrite('b', b, tsNext(stores.now()))]
   const asked = stores.ask('KvCommit', { keys: [key('a')], startTs: a, commitTs: stores.answerOf(first).minCommitTs })
   t.same([stores.after(roundMs, asked), stores.after(commitDelays.maxMs, asked)], ['waiting', 'ok'])

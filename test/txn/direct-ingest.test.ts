@@ -36,7 +36,8 @@ async function ingest(commitTs: Ts): Promise<readonly KeyError[] | undefined> {
 test('the records are those of the MVCC codec', async t => {
   const commitTs = await pd.tso(1)
   const expected = rows.flatMap(row => {
-    const [version, isLong] = [versionKey(encodeBytes(row.key), commitTs), row.value.length > 1_024]
+    const version = versionKey(encodeBytes(row.key), commitTs)
+    const isLong = row.value.length > 1_024
     const write = encodeWrite(newWrite(WriteType.Put, commitTs, isLong ? undefined : row.value, unknownChange, 0n))
     return [[Cf.Write, version, write], ...(isLong ? [[Cf.Default, version, row.value]] : [])]
   })
@@ -48,7 +49,8 @@ test('the records are those of the MVCC codec', async t => {
 })
 
 test('rows are readable from their timestamp on, and a repeated request changes nothing', async t => {
-  const [before, commitTs] = [await pd.tso(1), await pd.tso(1)]
+  const before = await pd.tso(1)
+  const commitTs = await pd.tso(1)
   for (let round = 0; round < 2; round++) t.same(await ingest(commitTs), [])
   for (const [ts, expected] of [
     [before, []],
@@ -110,7 +112,8 @@ function countFiles(): () => number[] {
 
 test('a version under a newer change is ingested as a file, and stays hidden by it', async t => {
   const filesIngested = countFiles()
-  const [first, second] = [await pd.tso(1), await pd.tso(1)]
+  const first = await pd.tso(1)
+  const second = await pd.tso(1)
   await ingestOne('hidden', second)
   t.same(filesIngested(), [0, 0, 0])
   await ingestOne('hidden', first, 'old')
@@ -121,7 +124,8 @@ test('a version under a newer change is ingested as a file, and stays hidden by 
 
 test('below the safe point every replica forgets a later Delete, whether or not it had collected it', async t => {
   const filesIngested = countFiles()
-  const [first, second] = [await pd.tso(1), await pd.tso(1)]
+  const first = await pd.tso(1)
+  const second = await pd.tso(1)
   await ingestOne('restored', second)
   const safePoint = await pd.tso(1)
   for (const host of cluster.world.storeHosts) host.store!.onSafePoint(safePoint)

@@ -68,7 +68,8 @@ t.test('every way to lock a delete passes, and so does every way to finish it', 
   }
   for (const [how, begin] of Object.entries(begins)) {
     for (const [fate, end] of Object.entries(ends)) {
-      const [name, startTs] = [`${how}, ${fate}`, stores.now()]
+      const name = `${how}, ${fate}`
+      const startTs = stores.now()
       t.same([...begin(name, startTs), ...end(name, startTs)], [], name)
     }
   }

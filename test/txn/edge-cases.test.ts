@@ -14,7 +14,8 @@ t.test('a lock waiter gets an error at once when its region changes leader or sp
   for (const event of ['transfer', 'split'] as const) {
     const stores = new TxnStores()
     const { cluster } = stores
-    const [first, second] = [stores.now(), stores.now()]
+    const first = stores.now()
+    const second = stores.now()
     stores.must('KvPessimisticLock', stores.lockOf(first, 'row'))
     const waits = stores.ask('KvPessimisticLock', stores.lockOf(second, 'row', 30_000))
     cluster.world.runFor(1_010)
@@ -31,7 +32,8 @@ t.test('a lock waiter gets an error at once when its region changes leader or sp
 t.test('a write with an unknown outcome keeps its latches until it is visible', t => {
   const stores = new TxnStores()
   const { cluster } = stores
-  const [first, second] = [stores.now(), stores.now()]
+  const first = stores.now()
+  const second = stores.now()
   stores.stallLogs(true)
   const lost = stores.ask('KvPrewrite', stores.prewriteOf(first, [put('row', 'first')]))
   t.ok(cluster.world.until(() => lost.result !== undefined, 15_000))
@@ -216,7 +218,10 @@ t.test("leadership that was lost and won between a decision's read and its write
 t.test('a full disk takes what ends transactions, and nothing that begins them', t => {
   const stores = new TxnStores(3, { reserveDiskBytes: 1e8 })
   const { cluster } = stores
-  const [committed, rolledBack, resolved, statusAsked] = [stores.now(), stores.now(), stores.now(), stores.now()]
+  const committed = stores.now()
+  const rolledBack = stores.now()
+  const resolved = stores.now()
+  const statusAsked = stores.now()
   const names = {
     [String(committed)]: 'a',
     [String(rolledBack)]: 'b',
@@ -369,7 +374,9 @@ t.test(
 
 t.test('a cancelled waiter is not granted the lock, also when it is next while its rollback waits for a latch', t => {
   const stores = new TxnStores()
-  const [holder, waiter, other] = [stores.now(), stores.now(), stores.now()]
+  const holder = stores.now()
+  const waiter = stores.now()
+  const other = stores.now()
   stores.must('KvPrewrite', stores.prewriteOf(holder, [put('row', 'v')]))
   const waiting = stores.ask('KvPessimisticLock', stores.lockOf(waiter, 'row', 5_000, { allowLockWithConflict: true }))
   stores.ask('KvCommit', { keys: [key('row')], startTs: holder, commitTs: stores.now() })
@@ -382,7 +389,9 @@ t.test('a cancelled waiter is not granted the lock, also when it is next while i
 
 t.test('the oldest waiter gets the lock, not a request that arrived during the commit', t => {
   const stores = new TxnStores()
-  const [holder, waiter, newcomer] = [stores.now(), stores.now(), stores.now()]
+  const holder = stores.now()
+  const waiter = stores.now()
+  const newcomer = stores.now()
   const fair = { allowLockWithConflict: true }
   stores.must('KvPrewrite', stores.prewriteOf(holder, [put('row', 'v')]))
   const first = stores.ask('KvPessimisticLock', stores.lockOf(waiter, 'row', 500, fair))

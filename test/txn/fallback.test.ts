@@ -1,8 +1,7 @@
 /** One region falls back from async commit to two phases, while another has calculated a commit timestamp that is ahead of PD. */
 import t from 'tap'
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { tsAt } from './action-store.js'

@@ -7,8 +7,7 @@ import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import { noExtras } from '../../src/wire/context.js'
 import { PausedStores } from './paused-stores.js'
-import { key, put, TxnStores } from './stores.js'
-import type { Asked } from './stores.js'
+import { key, put, TxnStores, type Asked } from './stores.js'
 import type { Name } from './test-client.js'
 
 const readAt = (ts: Ts, isolation: ReadAt['isolation'] = 'SI'): ReadAt => ({

@@ -20,8 +20,8 @@ import {
   joinedHistory,
   noIngests,
   withNote,
+  type IngestHistory,
 } from '../../src/meta/files/ingest-history.js'
-import type { IngestHistory } from '../../src/meta/files/ingest-history.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { fc } from '../fast-check.js'
 
@@ -68,7 +68,8 @@ t.test('the destructions that a log backup admits stay exact, whatever is ingest
         safePoint: tsZero,
       })
     const loggedTs = ts(70n)
-    let [history, at] = [noIngests, 0]
+    let history = noIngests
+    let at = 0
     while (at < 70 || mayAddDestruction(history, loggedTs)) history = destroyed(history, ++at)
     const unlogged = destructionsAfter(history, loggedTs)
     t.same(
@@ -177,7 +178,9 @@ t.test('raised floors follow splits and merges, never fall, and leave no trace o
 t.test(
   'the bounds of ingests are stored, and tell a version of a later ingest only if no other can have it',
   async t => {
-    const [start, key, end] = [Uint8Array.of(1), Uint8Array.of(2), Uint8Array.of(3)]
+    const start = Uint8Array.of(1)
+    const key = Uint8Array.of(2)
+    const end = Uint8Array.of(3)
     const opened = (history: IngestHistory, oldest: bigint, began?: bigint, rangesMax?: number): IngestHistory => {
       const bounds = began === undefined ? undefined : { beganTs: ts(began), newestTs: ts(oldest) }
       const note = { kind: 'open', start, end, oldestTs: ts(oldest), isStamped: true, bounds } as const

@@ -5,8 +5,7 @@ import type { Ts } from '../../src/common/ids.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { Cf } from '../../src/engine/api.js'
 import { tsOf } from '../../src/store/ingest/key-walk.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { play, type Cluster } from '../pd/cluster-kit.js'
 import { key } from './stores.js'
 
 const shape = { members: 1, stores: 3, store: { gcCheckMs: 200, idleFlushMs: 100 } }

@@ -15,8 +15,7 @@ import type { CallResult } from '../../src/transport/api.js'
 import { sleep } from '../../src/verify/waiting.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
 import { useSteadyClock } from '../steady-clock.js'
-import { contextOf, key, TestClient } from './test-client.js'
-import type { Name } from './test-client.js'
+import { contextOf, key, TestClient, type Name } from './test-client.js'
 
 useSteadyClock()
 

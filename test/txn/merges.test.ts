@@ -1,8 +1,7 @@
 /** What leaders and followers know of transactions, when two regions become one. */
 import t from 'tap'
 import { emptyBytes, fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { regionId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { regionId, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import { noExtras } from '../../src/wire/context.js'
@@ -115,7 +114,8 @@ t.test('no commit timestamp is calculated below what the source has served', t =
 
 t.test('locks in the memory of the source, and its rollbacks, hold in the target', t => {
   const stores = new Halves()
-  const [owner, rolledBack] = [stores.now(), stores.now()]
+  const owner = stores.now()
+  const rolledBack = stores.now()
   stores.atSource('KvBatchRollback', { keys: [key('b')], startTs: rolledBack })
   stores.merge(() => {
     t.same(stores.atSource('KvPessimisticLock', stores.lockOf(owner, 'a')).errors, [])
@@ -135,7 +135,8 @@ t.test('lock waiters and watchers in the source are redirected at once', t => {
   const stores = new Halves()
   const { cluster, source } = stores
   stores.atSource('KvPessimisticLock', stores.lockOf(stores.now(), 'a'))
-  const [context, leader] = [cluster.context(cluster.region(source)), cluster.leader(source)!]
+  const context = cluster.context(cluster.region(source))
+  const leader = cluster.leader(source)!
   const range = {
     start: encodeBytes(key('a')),
     end: encodeBytes(key('c')),

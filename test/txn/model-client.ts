@@ -38,7 +38,8 @@ const hasExpired = (lock: LockInfo, now: Ts): boolean => (lock.lockVersion >> 18
  */
 export function* resolve(world: ModelNetwork, lock: LockInfo, readTs: Ts): Client<'pushed' | 'gone' | 'alive'> {
   const isPessimistic = lock.lockType === 'PessimisticLock'
-  let [rollbackIfNotExist, forceSyncCommit] = [false, false]
+  let rollbackIfNotExist = false
+  let forceSyncCommit = false
   for (;;) {
     const now = lock.lockTtl === 0n ? tsMax : world.now()
     const asked = yield* world.act(checkTxnStatus, {

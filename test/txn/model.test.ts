@@ -2,11 +2,10 @@
 // must be explained by snapshot isolation and agree with what clients were told.
 //   npm test -- txn/model --seed=17        one seed
 //   npm test -- txn/model --seeds=20000    a hunt
-import t from 'tap'
-import type { Test as Tap } from 'tap'
+import t, { type Test as Tap } from 'tap'
 import type { Ts } from '../../src/common/ids.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
+import { tsMax, tsZero, readTs } from '../../src/common/keys/ts-codec.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
 import { decodeLock, LockType, lockInfo } from '../../src/mvcc/lock.js'
@@ -15,12 +14,9 @@ import { readKeys } from '../../src/mvcc/reader.js'
 import { bytesText, parseBytes } from '../../src/mvcc/text.js'
 import { decodeWrite, WriteType } from '../../src/mvcc/write.js'
 import { engineKeyOfVersion, userKey } from '../../src/mvcc/keys.js'
-import { readTs } from '../../src/common/keys/ts-codec.js'
 import { readAt, resolve, snapshot } from './model-client.js'
-import { ModelTxn } from './model-txn.js'
-import type { TxnRecord } from './model-txn.js'
-import { ModelNetwork } from './model-network.js'
-import type { Client } from './model-network.js'
+import { ModelTxn, type TxnRecord } from './model-txn.js'
+import { ModelNetwork, type Client } from './model-network.js'
 
 const accounts = ['a', 'b', 'c', 'd', 'e']
 const startBalance = 100
@@ -189,7 +185,8 @@ t.test('whatever is lost, doubled, late or dead: snapshot isolation, all or noth
   const only = option('seed')
   const seeds = option('seeds') ?? 300
   const fates = new Map<string, number>()
-  let [deaths, fetchedAgain] = [0, 0]
+  let deaths = 0
+  let fetchedAgain = 0
   for (let seed = only ?? 1; seed <= (only ?? seeds); seed++) {
     try {
       const { findings, records, world } = play(seed)

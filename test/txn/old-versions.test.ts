@@ -1,8 +1,7 @@
 // What goes on around the safe point: nobody is told less than there was, whatever goes and whenever he asked.
 import t from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { regionId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { regionId, type Ts } from '../../src/common/ids.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { wholeRegion } from '../../src/common/keys/request-range.js'
 import { tsNext, tsPrevious, tsZero } from '../../src/common/keys/ts-codec.js'

@@ -86,7 +86,8 @@ for (const config of [{ storeLeases: true }, { storeLeases: false }]) {
 
   t.test(`a replaced leader lets no read of the latest version skip a lock: ${JSON.stringify(config)}`, async t => {
     const stores = new PausedStores(3, config)
-    const [before, lockTs] = [stores.now(), stores.now()]
+    const before = stores.now()
+    const lockTs = stores.now()
     stores.must('KvPrewrite', stores.prewriteOf(lockTs, [put('row', 'new')]))
     // client-go sends a cached timestamp as the current one.
     const check = {

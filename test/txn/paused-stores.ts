@@ -1,15 +1,13 @@
 /** A leader whose machine is paused with its clock, and which resumes without having received anything. */
 import { fromUtf8 } from '../../src/common/encoding/bytes.js'
-import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { peerId, regionId, storeId, type Ts } from '../../src/common/ids.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { StoreConfig } from '../../src/store/api.js'
 import type { Requests } from '../../src/wire/messages.js'
 import type { Machine } from '../store/kit.js'
 import { tsAt } from './action-store.js'
-import { key, put, TxnStores } from './stores.js'
-import type { Asked } from './stores.js'
+import { key, put, TxnStores, type Asked } from './stores.js'
 import type { Name } from './test-client.js'
 
 export const readOf = (ts: Ts): Omit<Requests['KvGet'], 'context'> => {

@@ -4,17 +4,14 @@ import type { PeerRef } from '../../src/common/cluster/region.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../src/common/encoding/rows.js'
-import { peerId, regionId, storeId } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { peerId, regionId, storeId, type Ts } from '../../src/common/ids.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
-import { message } from '../../src/raft/message.js'
-import type { MessageFields } from '../../src/raft/message.js'
+import { message, type MessageFields } from '../../src/raft/message.js'
 import { MessageType } from '../../src/raft/types.js'
 import type { RaftEnvelope } from '../../src/wire/messages.js'
 import { StoreCluster } from '../store/kit.js'
 import { PausedStores, readOf } from './paused-stores.js'
-import { key, put } from './stores.js'
-import type { Asked } from './stores.js'
+import { key, put, type Asked } from './stores.js'
 import type { Name } from './test-client.js'
 
 type Request = (stores: PausedStores, ts: Ts) => Asked<Name>
@@ -383,7 +380,8 @@ t.test('a leader that cannot reach PD confirms its reads, and offers no horizon 
   for (const store of [1, 2, 3]) stores.withoutPd.add(store)
   stores.readFor(5_000)
   t.ok(stores.figure('store_index_reads_total') > 50)
-  const [oldTs, horizons] = [stores.now(), [0]]
+  const oldTs = stores.now()
+  const horizons = [0]
   stores.cluster.onSend = ({ message }) => horizons.push(message.horizonMs ?? 0)
   stores.readFor(500)
   t.ok(Math.max(...horizons) > 0 && Math.max(...horizons) < Number(oldTs >> 18n) - 3_000)

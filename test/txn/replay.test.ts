@@ -2,8 +2,7 @@
 import t from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { PackedRows } from '../../src/common/encoding/rows.js'
-import type { Row } from '../../src/common/encoding/rows.js'
+import { PackedRows, type Row } from '../../src/common/encoding/rows.js'
 import { gcPauseBarrier, gcPauseOwners } from '../../src/meta/files/gc-pause.js'
 import {
   decodeIngestHistory,
@@ -13,12 +12,10 @@ import {
   withNote,
 } from '../../src/meta/files/ingest-history.js'
 import { replayedRow, ReplayKind } from '../../src/meta/files/replayed-rows.js'
-import { composeTs, physicalOf, ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { composeTs, physicalOf, ts, type Ts } from '../../src/common/ids.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { Cf } from '../../src/engine/api.js'
-import { play } from '../pd/cluster-kit.js'
-import type { Cluster } from '../pd/cluster-kit.js'
+import { play, type Cluster } from '../pd/cluster-kit.js'
 import { key } from './stores.js'
 
 const shape = { members: 1, stores: 3, store: { gcCheckMs: 200, idleFlushMs: 100 } }
@@ -136,7 +133,9 @@ t.test('after its pause has ended, a restore cannot send a Put that one of its D
 
 t.test('the record of replayed Deletes is bounded, and outlives merges', async t => {
   const deleted = (at: number): typeof noIngests => {
-    const [pauseTs, start, end] = [ts(BigInt(at)), Uint8Array.of(at), Uint8Array.of(at + 1)]
+    const pauseTs = ts(BigInt(at))
+    const start = Uint8Array.of(at)
+    const end = Uint8Array.of(at + 1)
     const deletes = { pauseTs, start, end, newestTs: pauseTs }
     return withNote(withNote(noIngests, { kind: 'pause', pauseTs, oldestTs: tsZero, deletes }), {
       kind: 'resume',

@@ -1,6 +1,5 @@
 import { emptyBytes } from '../../src/common/encoding/bytes.js'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import type { Assertion } from '../../src/common/keys/key-error.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
@@ -11,12 +10,10 @@ import { readFlushed } from '../../src/mvcc/flushed.js'
 import { describeInspection, inspectKey } from '../../src/mvcc/inspect.js'
 import { KeyWalk } from '../../src/mvcc/key-walk.js'
 import { userKey, versionKey } from '../../src/mvcc/keys.js'
-import { scanLocks } from '../../src/mvcc/lock-scan.js'
-import type { FoundLock, LockScan } from '../../src/mvcc/lock-scan.js'
+import { scanLocks, type FoundLock, type LockScan } from '../../src/mvcc/lock-scan.js'
 import { describeResult, parseRead } from '../../src/mvcc/read-text.js'
 import { bytesText, describeKeyError, describeLock, describeLockInfo, parseBytes } from '../../src/mvcc/text.js'
-import { acquirePessimisticLock } from '../../src/txn/actions/acquire-pessimistic-lock.js'
-import type { LockedKey } from '../../src/txn/actions/acquire-pessimistic-lock.js'
+import { acquirePessimisticLock, type LockedKey } from '../../src/txn/actions/acquire-pessimistic-lock.js'
 import { checkSecondaryLocks } from '../../src/txn/actions/check-secondary-locks.js'
 import { checkTxnStatus } from '../../src/txn/actions/check-txn-status.js'
 import { batchRollback, cleanup } from '../../src/txn/actions/cleanup.js'
@@ -336,7 +333,9 @@ export class TxnScript {
   }
 
   #resolve(args: Arguments): string {
-    const [startTs, commitTs, keys] = [args.ts('start'), args.ts('commit'), args.rest()]
+    const startTs = args.ts('start')
+    const commitTs = args.ts('commit')
+    const keys = args.rest()
     if (keys.length > 0)
       return this.#act(resolveLock, { isLite: true, locks: keys.map(key => ({ key, startTs, commitTs })) }, args)
     const found = this.#scan({ startTs: [startTs] })

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
-import { ts } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { ts, type Ts } from '../../src/common/ids.js'
 import { tsMax } from '../../src/common/keys/ts-codec.js'
 import {
   decodeIngestHistory,
@@ -67,7 +66,8 @@ t.test("a deletion is refused, and not recorded, unless its own call's seal cove
   stores.must('KvPrewrite', write('d1'))
   const expiredTs = seal('d', 100)
   world.runFor(1_000)
-  const [narrowTs, otherTs] = [seal('d2'), seal('d')]
+  const narrowTs = seal('d2')
+  const otherTs = seal('d')
   for (const sealTs of [expiredTs, narrowTs])
     t.equal(refusalOf('KvDeleteRange', { ...under('d'), sealTs }), 'OtherFailure')
   stores.must('KvSealRange', { ...under('d'), sealTs: otherTs, holdMs: 0 })

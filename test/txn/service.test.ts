@@ -8,8 +8,7 @@ import type { Mutation } from '../../src/mvcc/commands.js'
 import type { ReadAt } from '../../src/mvcc/read.js'
 import type { Requests, Responses } from '../../src/wire/messages.js'
 import { SimCluster } from '../client/sim-cluster.js'
-import { key, TestClient } from './test-client.js'
-import type { Name } from './test-client.js'
+import { key, TestClient, type Name } from './test-client.js'
 import { useDrawnKnobs, wholePages } from '../knobs.js'
 
 useDrawnKnobs(t, wholePages)
@@ -50,7 +49,8 @@ const rowsOf = ({ rows }: Pick<Responses['KvGet'], 'rows'>): string[] =>
   rows.unpack().map(row => `${fromUtf8(row.key.subarray(4))}=${fromUtf8(row.value)}`)
 
 test('two phases; a reader meets the lock, then the value, and the past stays as it was', async t => {
-  const [before, startTs] = [await pd.tso(1), await pd.tso(1)]
+  const before = await pd.tso(1)
+  const startTs = await pd.tso(1)
   t.same((await prewrite(startTs, [put('za', 'one'), put('zb', 'x'.repeat(1_100))])).errors, [])
   const met = await ask('KvGet', { at: at(await pd.tso(1)), keys: [key('za'), key('zb')] })
   t.same(
@@ -100,7 +100,8 @@ async function locksOf(): Promise<{ startTs: Ts; commitTs: Ts }[]> {
 }
 
 test('a waiter gets the lock when its holder finishes', async t => {
-  const [first, second] = [await pd.tso(1), await pd.tso(1)]
+  const first = await pd.tso(1)
+  const second = await pd.tso(1)
   t.same((await lock(first, 'row', 0)).errors, [])
   t.equal((await lock(second, 'row', 0)).errors[0]?.kind, 'Locked', 'who does not wait is told at once')
   t.equal((await lock(second, 'row', 50)).errors[0]?.kind, 'Locked', 'and who waits in vain, later')
@@ -112,7 +113,8 @@ test('a waiter gets the lock when its holder finishes', async t => {
 })
 
 test('of two transactions that wait for each other, one gets a deadlock error and the other continues', async t => {
-  const [first, second] = [await pd.tso(1), await pd.tso(1)]
+  const first = await pd.tso(1)
+  const second = await pd.tso(1)
   await lock(first, 'left', 0)
   await lock(second, 'right', 0)
   const asked = [lock(first, 'right', 10_000), lock(second, 'left', 10_000)] as const
@@ -129,16 +131,20 @@ test('of two transactions that wait for each other, one gets a deadlock error an
 })
 
 test('a deadlock through a lock that has just changed hands is found at once', async t => {
-  const [holder, heir, other] = [await pd.tso(1), await pd.tso(1), await pd.tso(1)]
+  const holder = await pd.tso(1)
+  const heir = await pd.tso(1)
+  const other = await pd.tso(1)
   const release = (startTs: Ts): Promise<unknown> =>
     ask('KvPessimisticRollback', { keys: [], startTs, forUpdateTs: startTs })
   await lock(holder, 'hot', 0)
   await lock(other, 'cold', 0)
-  const [inherited, waiting] = [lock(heir, 'hot', 10_000), lock(other, 'hot', 10_000)]
+  const inherited = lock(heir, 'hot', 10_000)
+  const waiting = lock(other, 'hot', 10_000)
   await cluster.pause(50)
   await release(holder)
   t.same((await inherited).errors, [])
-  const [startMs, closing] = [cluster.nowMs, lock(heir, 'cold', 10_000)]
+  const startMs = cluster.nowMs
+  const closing = lock(heir, 'cold', 10_000)
   const {
     errors: [error],
   } = await Promise.race([waiting, closing])

@@ -1,7 +1,6 @@
 /** Transactions on stores in virtual time: what a wait, a stall or a lost leader does to them can be tried to the millisecond. */
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { usualClaim } from '../../src/common/flow/claim.js'
-import type { Claim } from '../../src/common/flow/claim.js'
+import { usualClaim, type Claim } from '../../src/common/flow/claim.js'
 import type { StoreId, Ts } from '../../src/common/ids.js'
 import { tsZero } from '../../src/common/keys/ts-codec.js'
 import type { Mutation } from '../../src/mvcc/commands.js'
@@ -11,14 +10,11 @@ import type { RegionStore, StoreConfig } from '../../src/store/api.js'
 import type { CallOptions, CallResult, RpcChannel, RpcHandler, RpcHandlers } from '../../src/transport/api.js'
 import { defaultLeaderLockLimits } from '../../src/txn/leader-locks.js'
 import { advanceMsDefault } from '../../src/txn/resolved-ts/safe-ts-rounds.js'
-import { openTxns } from '../../src/txn/txn-service.js'
-import type { Txns } from '../../src/txn/txn-service.js'
+import { openTxns, type Txns } from '../../src/txn/txn-service.js'
 import type { RequestExtras, Requests, Responses, RpcName, RpcResult } from '../../src/wire/messages.js'
-import { StoreCluster } from '../store/kit.js'
-import type { Machine } from '../store/kit.js'
+import { StoreCluster, type Machine } from '../store/kit.js'
 import { tsAt } from './action-store.js'
-import { key, prewriteOf } from './test-client.js'
-import type { Name } from './test-client.js'
+import { key, prewriteOf, type Name } from './test-client.js'
 
 export interface Asked<N extends Name> {
   result?: RpcResult<N>

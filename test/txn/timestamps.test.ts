@@ -1,8 +1,7 @@
 /** What a store takes for a timestamp of PD, and when it may calculate one itself. */
 import t from 'tap'
 import type { Env } from '../../src/common/env.js'
-import { regionId, term } from '../../src/common/ids.js'
-import type { Ts } from '../../src/common/ids.js'
+import { regionId, term, type Ts } from '../../src/common/ids.js'
 import type { Region } from '../../src/common/cluster/region.js'
 import { tsMax, tsZero } from '../../src/common/keys/ts-codec.js'
 import { Identity } from '../../src/common/roles.js'

@@ -6,7 +6,9 @@ import { WidestGaps } from '../../src/txn/ingest/followed-keys.js'
 const rowsOf = (table: string): Uint8Array[] => Array.from({ length: 700 }, (_, at) => utf8(`${table}${1_000 + at}`))
 
 t.test('no gap has a key, in any order of the keys, and those between tables are found', async t => {
-  const [a, m, z] = [rowsOf('a'), rowsOf('m'), rowsOf('z')]
+  const a = rowsOf('a')
+  const m = rowsOf('m')
+  const z = rowsOf('z')
   const sorted = [...a, ...m, ...z]
   const orders = { sorted, files: [...a, ...z, ...m, ...a], shuffled: new SimRandom(1, 'keys').shuffled(sorted) }
   for (const [name, keys] of Object.entries(orders)) {

@@ -1,6 +1,12 @@
 import t from 'tap'
-import { HistoryError, operationsByKey, parseRegisterHistory } from '../../src/verify/linearizability/operations.js'
-import type { Operation, RegisterLine, RegisterValue } from '../../src/verify/linearizability/operations.js'
+import {
+  HistoryError,
+  operationsByKey,
+  parseRegisterHistory,
+  type Operation,
+  type RegisterLine,
+  type RegisterValue,
+} from '../../src/verify/linearizability/operations.js'
 import { checkRegister } from '../../src/verify/linearizability/register.js'
 import { searchOrder } from '../../src/verify/linearizability/search.js'
 import { rounds } from '../long.js'

@@ -1,12 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { Socket } from 'node:net'
-import t from 'tap'
-import type { Test } from 'tap'
+import { connect, createServer, type Socket } from 'node:net'
+import t, { type Test } from 'tap'
 import { freePorts } from '../../src/verify/free-ports.js'
-import { disturbances, Relays } from '../../src/verify/relays.js'
-import type { Disturbance } from '../../src/verify/relays.js'
+import { disturbances, Relays, type Disturbance } from '../../src/verify/relays.js'
 
 const sent = randomBytes(300_000)
 

@@ -34,7 +34,9 @@ export function appendHistory(random: Random, bug: StoreBug | undefined): TxnLin
   const late: { readonly key: string; readonly version: Version }[] = []
   const lines: TxnLine[] = []
   const running: Running[] = []
-  let [clock, process, element] = [0, 0, 0]
+  let clock = 0
+  let process = 0
+  let element = 0
   const micros = ({ keys: all, reads, appends }: Running): unknown[] =>
     all.flatMap(key => [
       ['r', key, reads.get(key) ?? null],

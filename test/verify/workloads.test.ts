@@ -9,11 +9,9 @@ import { HistoryRecorder } from '../../src/verify/history.js'
 import { parseRegisterHistory } from '../../src/verify/linearizability/operations.js'
 import { checkRegister } from '../../src/verify/linearizability/register.js'
 import { seededRandom } from '../../src/verify/random.js'
-import { runRegister } from '../../src/verify/register-workload.js'
-import type { RegisterClient } from '../../src/verify/register-workload.js'
+import { runRegister, type RegisterClient } from '../../src/verify/register-workload.js'
 import { Survival } from '../../src/verify/survival.js'
-import { exitCodeOf, assess } from '../../src/verify/verdict.js'
-import type { Evidence } from '../../src/verify/verdict.js'
+import { exitCodeOf, assess, type Evidence } from '../../src/verify/verdict.js'
 import { classify, sleep, waitFor } from '../../src/verify/waiting.js'
 
 const bytes = (text: string | undefined): Uint8Array | undefined =>

@@ -1,10 +1,8 @@
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
-import t from 'tap'
-import type { Test } from 'tap'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+import t, { type Test } from 'tap'
 import { portOf } from '../../src/runtime/network/advertise.js'
 import { freePorts } from '../../src/verify/free-ports.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
@@ -95,7 +93,8 @@ const echo = async (address: string, bytes: Buffer): Promise<Buffer> =>
 t.test('data crosses zones whole, after a handshake, and is counted by direction', async t => {
   const { network, a } = await echoes(t)
   network.shape('a', 'c', { rttMs: 20 })
-  const [sent, startMs] = [randomBytes(6_000_000), performance.now()]
+  const sent = randomBytes(6_000_000)
+  const startMs = performance.now()
   t.ok(sent.equals(await echo(network.addressFrom('c', a), sent)))
   t.ok(performance.now() - startMs >= 40)
   t.ok(sent.equals(await echo(a, sent)), 'this process is outside the network')

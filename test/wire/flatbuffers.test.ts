@@ -22,8 +22,16 @@ import * as variants from '../../src/wire/variants.js'
 import { Verifier } from '../../src/wire/verifier.js'
 import { rounds } from '../long.js'
 import { seededRandom } from '../raft/random.js'
-import { capitalized, decodeWithFlatc, encodeWithFlatc, generated, schema } from './flatc.js'
-import type { Field, Fields, Table } from './flatc.js'
+import {
+  capitalized,
+  decodeWithFlatc,
+  encodeWithFlatc,
+  generated,
+  schema,
+  type Field,
+  type Fields,
+  type Table,
+} from './flatc.js'
 import { envelopes, errors, requests, responses } from './samples.js'
 
 const functions: Fields = { ...blocks, ...txnBlocks, ...raftBlock, ...variants, ...txnVariants, ...codec }
@@ -42,7 +50,8 @@ const blockSamples = new Map<string, unknown[]>([['Envelopes', [envelopes]]])
 function collectBlocks(type: string, value: unknown): void {
   if (value === undefined) return
   for (const field of schema.tables.get(type)?.fields ?? []) {
-    const [block, member] = [blockOf(field), (value as Fields)[field.camel]]
+    const block = blockOf(field)
+    const member = (value as Fields)[field.camel]
     if (block === undefined) for (const item of [member].flat()) collectBlocks(field.type, item)
     else if (member !== undefined) blockSamples.set(block, [...(blockSamples.get(block) ?? []), member])
   }
@@ -138,7 +147,8 @@ function itemOf({ type, attributes }: Field, value: unknown, absent: Absent): un
 function fieldsOf(table: Table, union: unknown, absent = asNull): Fields {
   const value = (isVariant(table) ? karst(`flatten${table.name}`, union) : union) as Fields
   const memberOf = (field: Field): unknown => {
-    const [block, member] = [blockOf(field), value[field.camel]]
+    const block = blockOf(field)
+    const member = value[field.camel]
     if (member === undefined) return absent(field)
     if (block !== undefined) return [...blockBytes(block, member)]
     if (field.attributes.record === true)
@@ -235,10 +245,12 @@ t.test('karst verifies and reads every table that the flatbuffers package writes
 })
 
 t.test('an error is the response to any RPC, in both directions', async t => {
-  const [empty, serverError] = [tableOf('EmptyResponse')!, tableOf('ServerError')!]
+  const empty = tableOf('EmptyResponse')!
+  const serverError = tableOf('ServerError')!
   const failures = schema.rpcs.map(({ response }, at) =>
     failureOf(() => {
-      const [table, error] = [tableOf(response)!, errors[at % errors.length]]
+      const table = tableOf(response)!
+      const error = errors[at % errors.length]
       assert.deepEqual(
         decodeWithFlatc(table, encodeWithKarst('writeErrorResponse', error)).error,
         fieldsOf(serverError, error, asFlatcReads),

@@ -1,7 +1,6 @@
 /** Mutated frames through FrameReader and FrameDecoder. Shared by the test, by `npm test -- --fuzz` and by the tests of transport. */
 import { copyBytes } from '../../src/common/encoding/bytes.js'
-import { ok } from '../../src/common/result.js'
-import type { Result } from '../../src/common/result.js'
+import { ok, type Result } from '../../src/common/result.js'
 import {
   FrameDecoder,
   encodeCancel,
@@ -14,12 +13,10 @@ import {
   rpcNameOf,
 } from '../../src/wire/codec.js'
 import { crc32c } from '../../src/wire/crc32c.js'
-import { FrameReader, frameErrorKinds, frameHeaderBytes } from '../../src/wire/frame.js'
-import type { FrameError } from '../../src/wire/frame.js'
+import { FrameReader, frameErrorKinds, frameHeaderBytes, type FrameError } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { rpcCodecs } from '../../src/wire/generated/codec.js'
-import { FrameKind } from '../../src/wire/messages.js'
-import type { Requests, Responses, RpcName } from '../../src/wire/messages.js'
+import { FrameKind, type Requests, type Responses, type RpcName } from '../../src/wire/messages.js'
 import { appendEnvelope, envelopes, errors, requests, responses } from './samples.js'
 import { seededRandom } from '../../src/verify/random.js'
 

@@ -1,6 +1,5 @@
 /** Numbers that this version does not know: what each enumeration makes of them, wherever it occurs. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { copyBytes } from '../../src/common/encoding/bytes.js'
 import { peerOnStore } from '../../src/common/cluster/region.js'
 import { err, ok } from '../../src/common/result.js'
@@ -9,8 +8,7 @@ import { FrameReader } from '../../src/wire/frame.js'
 import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { rpcCodecs } from '../../src/wire/generated/codec.js'
 import * as layouts from '../../src/wire/generated/layouts.js'
-import { FieldKind } from '../../src/wire/layout.js'
-import type { Layout, NameList, StructLayout } from '../../src/wire/layout.js'
+import { FieldKind, type Layout, type NameList, type StructLayout } from '../../src/wire/layout.js'
 import type { Hello, Requests, Responses, RpcName } from '../../src/wire/messages.js'
 import { errors, peer, region, requests, responses } from './samples.js'
 

@@ -4,7 +4,8 @@ import type { QueryRequests, QueryResponses } from '../../src/wire/query-message
 import { keyErrors, txnRequests } from './txn-samples.js'
 
 const { context, at } = txnRequests.KvGet[0]!
-const [start, end] = [utf8('x-start'), utf8('x-end')]
+const start = utf8('x-start')
+const end = utf8('x-end')
 
 export const queryRequests: readonly QueryRequests['Query'][] = [
   { context, at, keyspace: 7, bounds: [start, end], plan: utf8('plan'), rows: PackedRows.of([]), skipsCache: true },

@@ -6,11 +6,9 @@ import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { firstKeyOf } from '../../src/metrics/first-key.js'
 import { rpcCodecs } from '../../src/wire/generated/codec.js'
-import { FieldKind } from '../../src/wire/layout.js'
-import type { FieldLayout } from '../../src/wire/layout.js'
+import { FieldKind, type FieldLayout } from '../../src/wire/layout.js'
 import { keyFieldsOf, keyTest } from '../../src/wire/request-keys.js'
-import { requestRows } from '../../src/wire/requests.js'
-import type { NamedRow } from '../../src/wire/requests.js'
+import { requestRows, type NamedRow } from '../../src/wire/requests.js'
 import { small } from '../../src/wire/response-sizes.js'
 import { requests } from './samples.js'
 
@@ -53,7 +51,8 @@ t.test('the keys of every sample request can be read by its row', async t => {
 })
 
 t.test('the slow log shows the first key of a request as an API v2 key', async t => {
-  const [key, other] = [Uint8Array.of(0x72, 0, 0, 0, 1), Uint8Array.of(0x72, 0, 0, 0, 2)]
+  const key = Uint8Array.of(0x72, 0, 0, 0, 1)
+  const other = Uint8Array.of(0x72, 0, 0, 0, 2)
   const cases = {
     RawGet: { key },
     RawBatchGet: { keys: PackedKeys.of([key, other]) },

@@ -16,8 +16,10 @@ const context: RequestContext = {
   timeoutMs: 4_000,
   extras: undefined,
 }
-const [key, primary] = [utf8('x-key'), utf8('x-primary')]
-const [startTs, commitTs] = [ts(460_000_000_000_000_001n), ts(2n ** 63n + 5n)]
+const key = utf8('x-key')
+const primary = utf8('x-primary')
+const startTs = ts(460_000_000_000_000_001n)
+const commitTs = ts(2n ** 63n + 5n)
 const lock: LockInfo = {
   primaryLock: primary,
   lockVersion: startTs,

@@ -8,7 +8,8 @@ import { FrameWriter } from '../../src/wire/frame-writer.js'
 import { writePingRequest } from '../../src/wire/generated/codec.js'
 import { repair, wideCodecs, widened, wideKindOf } from './fuzz.js'
 
-const [decoder, wideDecoder] = [new FrameDecoder(), new FrameDecoder(wideCodecs)]
+const decoder = new FrameDecoder()
+const wideDecoder = new FrameDecoder(wideCodecs)
 const ping = { sentAtMs: 12.5 }
 const kind = wideKindOf('Ping')
 const unimplemented = { kind: 'Unimplemented', what: 'frame kind 127' } as const

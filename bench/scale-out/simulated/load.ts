@@ -102,7 +102,8 @@ export async function measureLoad(
     report(`round ${round}/${plan.rounds}: ${perSecond.toFixed(0)} ops/s`)
   }
   await cluster.complete(() => load.stop())
-  const [first, last] = [readings[0]!, readings.at(-1)!]
+  const first = readings[0]!
+  const last = readings.at(-1)!
   const ms = last.atMs - first.atMs
   const whole = load.windowOf(first, last)
   const requests = last.stores.map(({ counts }, at) => requestsIn(counts) - requestsIn(first.stores[at]!.counts))
@@ -214,10 +215,12 @@ class Load {
   }
 
   windowOf(before: Reading, after: Reading): Window {
-    const [ms, done] = [after.atMs - before.atMs, after.done - before.done]
+    const ms = after.atMs - before.atMs
+    const done = after.done - before.done
     const busyMs = after.stores.map((store, at) => store.busyMs - before.stores[at]!.busyMs)
     const totalOf = ({ stores }: Reading): Counts => countsBy(work => sumOf(stores.map(({ counts }) => counts[work])))
-    const [from, to] = [totalOf(before), totalOf(after)]
+    const from = totalOf(before)
+    const to = totalOf(after)
     const each = countsBy(work => (to[work] - from[work]) / done)
     const latenciesMs = Float64Array.from(this.#latenciesMs.slice(before.done, after.done)).sort()
     return {

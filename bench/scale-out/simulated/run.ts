@@ -34,7 +34,8 @@ export async function runSimulated(bench: Bench, parts: readonly string[]): Prom
   try {
     await run.run(parts)
   } finally {
-    const [own, charges] = [simulatedSection(run.results), chargesSection(run.results)]
+    const own = simulatedSection(run.results)
+    const charges = chargesSection(run.results)
     printSection(bench, { ...own, more: [charges], notes: [...own.notes, ...charges.notes] })
   }
 }

@@ -1,6 +1,5 @@
 import type { Env, Network } from '../../../src/common/env.js'
-import { SimNode } from '../../../src/sim/sim-env.js'
-import type { SimEnv, SimWorld } from '../../../src/sim/sim-env.js'
+import { SimNode, type SimEnv, type SimWorld } from '../../../src/sim/sim-env.js'
 import { countsBy, type Charges, type Work } from './charges.js'
 
 /** As in RealEnv: what the deferred calls defer runs in the same iteration, unless they have taken this long. */

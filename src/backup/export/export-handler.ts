@@ -11,8 +11,7 @@ import type { RpcHandler } from '../../transport/api.js'
 import type { ExportRange, ExportTarget } from '../../wire/bulk-messages.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
 import { inMemoryReason } from './exporter.js'
-import { storageHandler, withStorage } from './shared-location.js'
-import type { StartLimits } from './shared-location.js'
+import { storageHandler, withStorage, type StartLimits } from './shared-location.js'
 
 export interface ExportHandlerOptions {
   readonly env: Env

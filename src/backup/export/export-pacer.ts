@@ -39,7 +39,8 @@ export class ExportPacer {
 
   /** Waits for as long as the rate requires after a step that began at `startMs` and read `bytes`. */
   async afterStep(startMs: number, bytes: number, signal: AbortSignal): Promise<void> {
-    const [nowMs, rate] = [this.nowMs, this.#bytesPerSecond()]
+    const nowMs = this.nowMs
+    const rate = this.#bytesPerSecond()
     this.#time.take(rate === 0 ? 0 : (1_000 * bytes) / rate, startMs)
     this.#budget()?.chargeThread('export', nowMs - startMs)
     const waitMs = Math.max(this.#time.waitMs(nowMs), this.#budget()?.waitMs('export') ?? 0)

@@ -1,20 +1,15 @@
 import { randomBytes, subtle } from 'node:crypto'
-import { StorageError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { StorageError, type ServerError } from '../../common/errors.js'
+import { type KeyRange, isBeforeEnd } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { endWithin, regionContains } from '../../common/cluster/region.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { Knobs, KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type Knobs, type KnobValues } from '../../common/knobs.js'
 import type { ExportedSet, ExportOutcome, ExportRequest, Exports } from '../../gateway/backup/api.js'
 import type { ReadAt } from '../../mvcc/read.js'
-import { readFailure } from '../../store/api.js'
-import type { Pin, RegionView, StoreApi } from '../../store/api.js'
+import { readFailure, type Pin, type RegionView, type StoreApi } from '../../store/api.js'
 import { storeLimits } from '../../store/config.js'
 import type { RangeReads } from '../../txn/api.js'
 import { recoveryGap } from '../../txn/stream/history-breaks.js'
@@ -137,7 +132,8 @@ export class Exporter implements Exports {
   /** Admits the export as a read, and pins what that read sees. */
   #open(request: ExportRequest): Promise<Result<Snapshot | Blocked, ServerError>> {
     const { context, range, format, ts, resolvedLocks } = request
-    const [store, reads] = [this.#options.store(), this.#options.reads()]
+    const store = this.#options.store()
+    const reads = this.#options.reads()
     return new Promise(resolve => {
       const interruption = this.#interruption(request)
       if (interruption !== undefined || store === undefined || reads === undefined)

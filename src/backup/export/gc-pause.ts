@@ -3,8 +3,7 @@ import { ignore } from '../../common/assert.js'
 import { logging } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
 import { gcPauseBarrier, gcPauseOwners, gcPauseTsOf } from '../../meta/files/gc-pause.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, type PdClient } from '../../pd/api.js'
 import type { ReplayPorts } from '../../txn/ingest/replay.js'
 
 export function replayPdOf(env: Env, pd: PdClient): Pick<ReplayPorts, 'gcPauseTs' | 'advanceTso'> {

@@ -1,7 +1,6 @@
 /** What the requests of `karst backup` that name a location have in common. */
 import type { Env } from '../../common/env.js'
-import { ExternalStorageError } from '../../meta/files/external-storage.js'
-import type { StorageLocation } from '../../meta/files/external-storage.js'
+import { ExternalStorageError, type StorageLocation } from '../../meta/files/external-storage.js'
 import { err, ok } from '../../common/result.js'
 import type { ExternalStorage, ExternalStorages } from '../../kvproto/backup/storage.js'
 import type { RpcHandler } from '../../transport/api.js'

@@ -4,16 +4,14 @@ import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import { keyspaceIdMax } from '../../meta/keyspaces.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { ExternalStorages } from '../../kvproto/backup/storage.js'
 import { storeLimits } from '../../store/config.js'
 import type { Done, FileUpload, StoreIngests } from '../../store/ingest-api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { BackupRange, ExportTarget } from '../../wire/bulk-messages.js'
 import type { Requests, Responses, RpcResult } from '../../wire/messages.js'
-import { storageHandler, withStorage } from './shared-location.js'
-import type { StartLimits, TimeLimits } from './shared-location.js'
+import { storageHandler, withStorage, type StartLimits, type TimeLimits } from './shared-location.js'
 
 export interface StageBackupOptions {
   readonly env: Env

@@ -1,10 +1,12 @@
 import { randomUUID } from 'node:crypto'
-import { constants, link, readlink, realpath, rename, rm } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { constants, link, readlink, realpath, rename, rm, type FileHandle } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { ignore } from '../../common/assert.js'
-import { ExternalStorageError } from '../../meta/files/external-storage.js'
-import type { ByteRange, ExternalStorageErrorCode } from '../../meta/files/external-storage.js'
+import {
+  ExternalStorageError,
+  type ByteRange,
+  type ExternalStorageErrorCode,
+} from '../../meta/files/external-storage.js'
 import { isCode } from '../../runtime/files/files.js'
 import { openFile } from '../../runtime/files/open-file.js'
 import { makeBackupFolder } from '../../runtime/files/private-files.js'

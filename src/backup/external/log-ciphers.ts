@@ -14,8 +14,9 @@ import {
   newMasterKey,
   seal,
   unsealWith,
+  type MasterKey,
+  type Sealed,
 } from '../../security/encryption/master-key.js'
-import type { MasterKey, Sealed } from '../../security/encryption/master-key.js'
 import { applyCtr } from './aes-ctr.js'
 
 const ivBytes = 16

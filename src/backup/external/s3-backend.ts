@@ -3,8 +3,12 @@ import { isBucketName, isEndpoint } from '../storage/open.js'
 import { credentialCodes } from '../storage/s3-errors.js'
 import { statusOf } from '../../runtime/aws/status.js'
 import type { S3Storage } from '../storage/s3.js'
-import { ExternalStorageError } from '../../meta/files/external-storage.js'
-import type { ByteRange, ExternalStorageErrorCode, S3Location } from '../../meta/files/external-storage.js'
+import {
+  ExternalStorageError,
+  type ByteRange,
+  type ExternalStorageErrorCode,
+  type S3Location,
+} from '../../meta/files/external-storage.js'
 import { s3Url } from '../../config/allowed-locations.js'
 import type { Backend, Consumer } from './backend.js'
 

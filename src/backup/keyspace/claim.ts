@@ -1,10 +1,8 @@
 /** A command's hold on the restore of a keyspace. PD keeps the record (meta/keyspace-restores.ts). */
 import { errorText } from '../../common/error-text.js'
 import type { Ts } from '../../common/ids.js'
-import { restoreChange, unfinishedOf } from '../../meta/keyspace-restores.js'
-import type { RestoreJob, UnfinishedRestore } from '../../meta/keyspace-restores.js'
-import { keyspaceRanges } from '../../meta/keyspaces.js'
-import type { Keyspace } from '../../meta/keyspaces.js'
+import { restoreChange, unfinishedOf, type RestoreJob, type UnfinishedRestore } from '../../meta/keyspace-restores.js'
+import { keyspaceRanges, type Keyspace } from '../../meta/keyspaces.js'
 import { PdRefusedError } from '../../pd/api.js'
 import type { Responses } from '../../wire/messages.js'
 import type { ClusterLink } from '../cluster-link.js'

@@ -1,12 +1,10 @@
 /** Shows the files of one keyspace as if they were of another. Only bytes 1 to 3 of a key change, so lengths and the order stay. */
 import { toHex } from '../../common/encoding/bytes.js'
-import { rowHeaderBytes } from '../../common/encoding/rows.js'
-import type { PackedRows } from '../../common/encoding/rows.js'
+import { rowHeaderBytes, type PackedRows } from '../../common/encoding/rows.js'
 import { readU32 } from '../../common/encoding/u32.js'
 import { inKeyspace } from '../../meta/keyspaces.js'
 import type { Contents } from '../contents.js'
-import { BackupFolder } from '../format.js'
-import type { DataFile } from '../format.js'
+import { BackupFolder, type DataFile } from '../format.js'
 import type { Move, Piece } from '../pieces.js'
 
 const numberBytes = (id: number): Uint8Array => Uint8Array.of(id >>> 16, id >>> 8, id)

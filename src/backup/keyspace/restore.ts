@@ -5,16 +5,21 @@
  *
  * The cluster is not marked, so backups, GC and the restores of other keyspaces go on.
  */
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { shellWord } from '../../common/shell.js'
 import { unfinishedRestoreText } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
-import { abandonCommand, finishedOf, unfinishedKeyspaceText } from '../../meta/keyspace-restores.js'
-import { unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import type { RestoreJob, RestoreMode, UnfinishedRestore } from '../../meta/keyspace-restores.js'
-import { defaultKeyspace, keyspacesOf } from '../../meta/keyspaces.js'
-import type { Keyspace } from '../../meta/keyspaces.js'
+import {
+  abandonCommand,
+  finishedOf,
+  unfinishedKeyspaceText,
+  unfinishedOf,
+  unfinishedRestores,
+  type RestoreJob,
+  type RestoreMode,
+  type UnfinishedRestore,
+} from '../../meta/keyspace-restores.js'
+import { defaultKeyspace, keyspacesOf, type Keyspace } from '../../meta/keyspaces.js'
 import type { Registry } from '../../meta/registry.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { BackupError } from '../errors.js'
@@ -25,17 +30,14 @@ import { totalOf } from '../pieces.js'
 import { pastGrants } from '../registry-at.js'
 import { fetchRegistry, RegistryRestore } from '../registry.js'
 import { removeKeyspace } from '../remove-keyspace.js'
-import { passSource, withAdvice } from '../restore.js'
-import type { Restored } from '../restore.js'
+import { passSource, withAdvice, type Restored } from '../restore.js'
 import { locationArguments, RestoreState } from '../restore-state.js'
 import type { BackupStorage } from '../storage/api.js'
 import { Claim } from './claim.js'
 import { copyPlacement, dropCopiedPlacement } from '../keyspace-placement.js'
 import { checkRawChoice, copyPresentRaw, dropCopiedRaw, rawNotes } from './raw-rows.js'
-import { KeyspaceRows } from './rows.js'
-import type { Written } from './rows.js'
-import { openSource } from './source.js'
-import type { Source, SourceOptions } from './source.js'
+import { KeyspaceRows, type Written } from './rows.js'
+import { openSource, type Source, type SourceOptions } from './source.js'
 import { checkNoFeed, checkNotTidb, closeEmpty, feedsOf, FinalError } from './target.js'
 
 export interface KeyspaceOptions extends SourceOptions {

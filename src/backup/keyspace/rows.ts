@@ -13,21 +13,18 @@ import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { inKeyspace, keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { ClusterLink } from '../cluster-link.js'
-import { compareTarget } from '../compare.js'
-import type { Comparison } from '../compare.js'
+import { compareTarget, type Comparison } from '../compare.js'
 import type { Contents, FileSet } from '../contents.js'
 import { BackupError } from '../errors.js'
 import { countKeys } from '../foreign-changes.js'
 import { writeRows } from '../ingest-file.js'
 import { replayInOrder } from '../log/ordered-replay.js'
 import { writeRound } from './write-round.js'
-import { listFiles, totalOf } from '../pieces.js'
-import type { FileMarks, ListedFile } from '../pieces.js'
+import { listFiles, totalOf, type FileMarks, type ListedFile } from '../pieces.js'
 import { presplit } from '../presplit.js'
 import { describeKey } from '../spaces.js'
 import type { StoreAccess } from '../store-access.js'
-import { Tasks } from '../tasks.js'
-import type { WorkOptions } from '../tasks.js'
+import { Tasks, type WorkOptions } from '../tasks.js'
 import { storeAccessFor, writeFiles } from '../write-files.js'
 import type { Claim } from './claim.js'
 import { movedContents } from './move.js'
@@ -155,7 +152,9 @@ export class KeyspaceRows {
    * so a delayed one could hit later rows, and it would wait until the target's log has stored the base.
    */
   async #destroy({ destructions }: NonNullable<Source['log']>): Promise<void> {
-    const [link, fromId, toId] = [this.#link, this.#source.keyspace.id, this.#claim.id]
+    const link = this.#link
+    const fromId = this.#source.keyspace.id
+    const toId = this.#claim.id
     // The keyspace's range also holds short bounds, such as the next keyspace's prefix, which follow all its keys.
     const moved = (key: Uint8Array): Uint8Array =>
       keyspaceIdOf(key) === fromId ? inKeyspace(key, toId) : keyspaceRanges(toId)[1].end
@@ -178,9 +177,12 @@ export class KeyspaceRows {
     interval,
     destructions,
   }: NonNullable<Source['log']>): Promise<Pick<Written, 'logFiles' | 'changes'>> {
-    const [link, claim, options] = [this.#link, this.#claim, this.#options]
+    const link = this.#link
+    const claim = this.#claim
+    const options = this.#options
     const total = interval.files.length
-    let [done, bytes] = [0, 0]
+    let done = 0
+    let bytes = 0
     let recordedMs = link.router.nowMs
     const onProgress: WorkOptions['onProgress'] = progress =>
       options.onLogProgress?.({ done, total, bytes: (bytes = progress.bytes) }, 'replayed')

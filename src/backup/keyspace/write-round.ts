@@ -5,8 +5,7 @@
  * range's oldest timestamp on. So the requests go out in key order, which keeps the joined ranges apart. Deletes lie between the puts,
  * and get a later timestamp for the same reason.
  */
-import { PackedRows, rowHeaderBytes } from '../../common/encoding/rows.js'
-import type { Row } from '../../common/encoding/rows.js'
+import { PackedRows, rowHeaderBytes, type Row } from '../../common/encoding/rows.js'
 import type { Ts } from '../../common/ids.js'
 import type { ClusterLink } from '../cluster-link.js'
 import { batchBytesMax, batchRowsMax, writeRows } from '../ingest-file.js'
@@ -20,7 +19,8 @@ export interface RoundPorts {
 }
 
 function* batchesOf(rows: readonly Row[], rowsMax: number): Generator<PackedRows, void> {
-  let [first, bytes] = [0, 0]
+  let first = 0
+  let bytes = 0
   for (const [at, { key, value }] of rows.entries()) {
     const size = rowHeaderBytes + key.length + value.length
     if (at > first && (at - first === rowsMax || bytes + size > batchBytesMax)) {

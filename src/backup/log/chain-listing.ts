@@ -15,8 +15,9 @@ import {
   groupSize,
   parseMetaName,
   reachOf,
+  type MetaFile,
+  type Replay,
 } from '../../logbackup/format/continuous.js'
-import type { MetaFile, Replay } from '../../logbackup/format/continuous.js'
 
 export interface ChainQuery {
   /** The paths below `meta`, or below one group's folder in it. */

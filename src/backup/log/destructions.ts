@@ -40,11 +40,13 @@ export class Destructions {
 
   /** The destroyed parts of a range, with neighbours joined. */
   within(range: KeyRange): KeyRange[] {
-    const [from, to] = [textKey(range.start), textKey(range.end)]
+    const from = textKey(range.start)
+    const to = textKey(range.end)
     const parts: [string, string][] = []
     for (let at = this.#indexOf(from); at + 1 < this.#bounds.length && this.#bounds[at]! < to; at++) {
       if (this.#times[at] === tsZero) continue
-      const [start, end] = [this.#bounds[at]!, this.#bounds[at + 1]!]
+      const start = this.#bounds[at]!
+      const end = this.#bounds[at + 1]!
       const last = parts.at(-1)
       if (last?.[1] === start) last[1] = end < to ? end : to
       else parts.push([start > from ? start : from, end < to ? end : to])
@@ -54,7 +56,8 @@ export class Destructions {
 
   /** The index of the last bound that is not above the key. */
   #indexOf(key: string): number {
-    let [low, high] = [0, this.#bounds.length - 1]
+    let low = 0
+    let high = this.#bounds.length - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
       if (this.#bounds[middle]! <= key) low = middle

@@ -3,8 +3,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Metadata } from '../../kvproto/generated/backup.js'
-import { LogFormatError } from '../../logbackup/format/codec.js'
-import type { LogCodec } from '../../logbackup/format/codec.js'
+import { LogFormatError, type LogCodec } from '../../logbackup/format/codec.js'
 import {
   checkMetaFile,
   decodeCheckpoint,
@@ -15,15 +14,15 @@ import {
   noticeName,
   parseStepName,
   placeOf,
+  type LogCheckpoint,
+  type MetaFile,
 } from '../../logbackup/format/continuous.js'
-import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { decodeMetadata, readChanges } from '../../logbackup/format/metadata.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
 import { BackupError, isArchived, isDamage } from '../errors.js'
 import type { OnArchived } from '../storage/api.js'
-import { listChains } from './chain-listing.js'
-import type { Chain } from './chain-listing.js'
+import { listChains, type Chain } from './chain-listing.js'
 import { MetaList } from './meta-list.js'
 
 /** The part of BackupStorage that reading a log needs. */

@@ -1,6 +1,5 @@
 import type { Ts } from '../../common/ids.js'
-import { metaFileOf } from '../../logbackup/format/continuous.js'
-import type { MetaFile } from '../../logbackup/format/continuous.js'
+import { metaFileOf, type MetaFile } from '../../logbackup/format/continuous.js'
 
 /** The numbers in a file's name: its store, its sequence number, four timestamps and two hashes. */
 const wordsPerFile = 8
@@ -37,7 +36,8 @@ export class MetaList implements Iterable<MetaFile> {
       new Uint32Array(count).map((_zero, at) => at),
     )
     list.#order.sort((left, right) => {
-      const [one, other] = [list.#word(left, minTsWord), list.#word(right, minTsWord)]
+      const one = list.#word(left, minTsWord)
+      const other = list.#word(right, minTsWord)
       return one < other ? -1 : one > other ? 1 : left - right
     })
     return list

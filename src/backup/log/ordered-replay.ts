@@ -11,8 +11,7 @@ import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import type { Destructions } from './destructions.js'
-import { replayLog } from './replay.js'
-import type { LogInterval, ReplayPorts } from './replay.js'
+import { replayLog, type LogInterval, type ReplayPorts } from './replay.js'
 
 export interface OrderedPorts extends Pick<ReplayPorts, 'write' | 'limits' | 'onRead'> {
   /** @param doneTs  a replay from this timestamp finishes the work, whatever else has been written */

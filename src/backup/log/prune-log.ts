@@ -13,13 +13,12 @@ import {
   parseStepName,
   prunableFiles,
   reachOf,
+  type LogCheckpoint,
+  type MetaFile,
 } from '../../logbackup/format/continuous.js'
-import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
-import { batchesOf } from '../deleter.js'
-import type { Deleter } from '../deleter.js'
+import { batchesOf, type Deleter } from '../deleter.js'
 import { isArchived, isDamage } from '../errors.js'
-import { inLanes, storesAtOnce } from './log-folder.js'
-import type { LogFolder } from './log-folder.js'
+import { inLanes, storesAtOnce, type LogFolder } from './log-folder.js'
 
 type ChainFolder = 'meta' | 'data'
 
@@ -128,7 +127,8 @@ class LogPruner {
     }
     const landmarks = new Set(landmarksUpTo(cut).map(numberedPath))
     for (const group of groups.filter(name => Number(name) * numberedGroupSize < cut)) {
-      const [folder, paths] = [`${logFolders.numbered}/${group}`, [] as string[]]
+      const folder = `${logFolders.numbered}/${group}`
+      const paths = [] as string[]
       for await (const name of log.files('numbered', group)) paths.push(`${folder}/${name}`)
       const old = paths.filter(path => !landmarks.has(path)).sort()
       if (!(await this.delete(old))) return

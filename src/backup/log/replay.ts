@@ -12,10 +12,8 @@ import type { MetaFile } from '../../logbackup/format/continuous.js'
 import type { LoggedChange } from '../../logbackup/format/entries.js'
 import { partsIn } from '../../logbackup/format/metadata.js'
 import { keyspaceIdOf } from '../../meta/keyspaces.js'
-import { Destructions } from './destructions.js'
-import type { Destruction } from './destructions.js'
-import { inLanes } from './log-folder.js'
-import type { FileGroup, LogFolder } from './log-folder.js'
+import { Destructions, type Destruction } from './destructions.js'
+import { inLanes, type FileGroup, type LogFolder } from './log-folder.js'
 import type { MetaList } from './meta-list.js'
 
 /** The part of a log that leads from a base to a point. */
@@ -155,7 +153,8 @@ class Rounds {
     const { interval, limits } = this
     const chosen: FileGroup[] = []
     const end = Math.min(interval.files.length, this.next + limits.files)
-    let [bytes, changes] = [0, 0]
+    let bytes = 0
+    let changes = 0
     while (this.next < end) {
       const ahead = [...interval.files.slice(this.next, Math.min(end, this.next + readLanes))]
       // A replay that goes on from a timestamp has files with nothing after it.

@@ -1,6 +1,5 @@
 /** Finds the points of a log that its files can restore. It goes by their names, and `verify` reads them. */
-import { composeTs, physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import {
   chainToReplay,
@@ -10,13 +9,12 @@ import {
   parseMetaName,
   placeOf,
   reachOf,
+  type LogCheckpoint,
+  type MetaFile,
 } from '../../logbackup/format/continuous.js'
-import type { LogCheckpoint, MetaFile } from '../../logbackup/format/continuous.js'
-import { isDamage } from '../errors.js'
-import type { BackupError } from '../errors.js'
+import { isDamage, type BackupError } from '../errors.js'
 import type { Chain } from './chain-listing.js'
-import { inLanes, storesAtOnce } from './log-folder.js'
-import type { LogFolder } from './log-folder.js'
+import { inLanes, storesAtOnce, type LogFolder } from './log-folder.js'
 
 interface BasedLog {
   readonly folder: LogFolder
@@ -170,7 +168,8 @@ async function firstHole(
   { fromTs, toTs }: Interval,
   data: DataFiles,
 ): Promise<{ readonly lastTs: Ts; readonly problem: BackupError } | undefined> {
-  let [lastTs, needed] = [toTs, files]
+  let lastTs = toTs
+  let needed = files
   let problem: BackupError | undefined
   if (missing.length > 0) {
     problem = folder.missingMeta(missing[0]!)

@@ -15,7 +15,8 @@ const rowBytesOf = ({ key, value }: LoggedChange): number =>
 
 /** The rows of the changes from `first` on that fit one request to a region; at least one. */
 function batchOf(changes: readonly LoggedChange[], first: number, regionEnd: Uint8Array): PackedRows {
-  let [end, size] = [first + 1, rowBytesOf(changes[first]!)]
+  let end = first + 1
+  let size = rowBytesOf(changes[first]!)
   for (const limit = Math.min(changes.length, first + replayRowsMax); end < limit; end++) {
     const change = changes[end]!
     if (size + rowBytesOf(change) > replayBytesAim) break

@@ -1,13 +1,20 @@
 /** Chooses the log, the base and the timestamp of a restore to a point. `karst backup status` makes the same choice. */
 import type { Ts } from '../../common/ids.js'
 import type { RestoreRecord } from '../../meta/files/restore-record.js'
-import { chainOf, listBackups, nameOf } from '../catalog.js'
-import type { Summary } from '../catalog.js'
+import { chainOf, listBackups, nameOf, type Summary } from '../catalog.js'
 import { BackupError } from '../errors.js'
 import { checkFiles, piecesOf } from '../pieces.js'
 import type { BackupStorage } from '../storage/api.js'
-import { damageText, findPoint, logAt, notLatest, readLogs, timeText } from './intervals.js'
-import type { Point, WantedPoint } from './intervals.js'
+import {
+  damageText,
+  findPoint,
+  logAt,
+  notLatest,
+  readLogs,
+  timeText,
+  type Point,
+  type WantedPoint,
+} from './intervals.js'
 
 export interface PointQuery {
   readonly to: WantedPoint

@@ -1,16 +1,13 @@
 /** Refuses a point at which the log may have rows of a later ingest (docs/design/log-backup.md#ingests). */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { containsKey, overlaps } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { containsKey, overlaps, type KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsPrevious } from '../../common/keys/ts-codec.js'
-import { keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
-import type { Keyspaces } from '../../meta/keyspaces.js'
+import { keyspaceIdOf, keyspaceRanges, type Keyspaces } from '../../meta/keyspaces.js'
 import { BackupError } from '../errors.js'
 import { inLanes } from '../log/log-folder.js'
 import { readLanes } from '../log/replay.js'
-import { timeText } from './intervals.js'
-import type { Point } from './intervals.js'
+import { timeText, type Point } from './intervals.js'
 
 /** The timestamps just outside the inexact spans that contain `ts`. Both are `ts` if it is exact. */
 async function around(

@@ -1,18 +1,14 @@
 /** Finds the logs of a location, and the points that they can restore. */
 import { assert } from '../../common/assert.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { logCodec } from '../../engine/log-codec.js'
 import type { LogCodec } from '../../logbackup/format/codec.js'
-import { isLogFolder, mayBeBase } from '../../logbackup/format/continuous.js'
-import type { LogCheckpoint } from '../../logbackup/format/continuous.js'
-import { isoTimeOf, nameOf } from '../catalog.js'
-import type { Summary } from '../catalog.js'
+import { isLogFolder, mayBeBase, type LogCheckpoint } from '../../logbackup/format/continuous.js'
+import { isoTimeOf, nameOf, type Summary } from '../catalog.js'
 import { BackupError } from '../errors.js'
 import type { BackupStorage } from '../storage/api.js'
 import { LogFolder } from '../log/log-folder.js'
-import { restorableOf } from '../log/restorable.js'
-import type { Interval } from '../log/restorable.js'
+import { restorableOf, type Interval } from '../log/restorable.js'
 
 export interface Base {
   readonly name: string

@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { open, opendir, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { open, opendir, readdir, readFile, rename, rm, stat, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { ignore } from '../../common/assert.js'
 import { makeBackupFolder } from '../../runtime/files/private-files.js'

@@ -5,15 +5,17 @@
  * A file is the magic, 8 bytes that identify the key, a random IV of 12 bytes, the ciphertext, and a tag of 16 bytes. The stores
  * write the log of a continuous backup, so each log has a derived key of its own, which opens nothing else.
  */
-import { createHash, createHmac, hkdfSync, randomBytes, subtle } from 'node:crypto'
-import type { webcrypto } from 'node:crypto'
+import { createHash, createHmac, hkdfSync, randomBytes, subtle, type webcrypto } from 'node:crypto'
 import { ignore } from '../../common/assert.js'
 import { identityPath, isLogFolder } from '../../logbackup/format/continuous.js'
 import { BackupError, undefinedIfDamaged } from '../errors.js'
 import type { BackupStorage, OnArchived } from './api.js'
 
 const magic = Buffer.from('KARSTBK1')
-const [keyBytes, keyIdBytes, ivBytes, tagBytes] = [32, 8, 12, 16]
+const keyBytes = 32
+const keyIdBytes = 8
+const ivBytes = 12
+const tagBytes = 16
 const ivAt = magic.length + keyIdBytes
 const headerBytes = ivAt + ivBytes
 

@@ -45,7 +45,8 @@ export async function openStorage(location: string, options: StorageOptions): Pr
         )
       : undefined
   const variable = (name: string): string | undefined => (environment[name] === '' ? undefined : environment[name])
-  const [accessKeyId, secretAccessKey] = [variable('AWS_ACCESS_KEY_ID'), variable('AWS_SECRET_ACCESS_KEY')]
+  const accessKeyId = variable('AWS_ACCESS_KEY_ID')
+  const secretAccessKey = variable('AWS_SECRET_ACCESS_KEY')
   if ((accessKeyId === undefined) !== (secretAccessKey === undefined)) {
     throw invalid('set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY together, or neither')
   }

@@ -1,8 +1,6 @@
 /** Configures the AWS SDK's client so that it reaches the servers that BR's client reaches. */
-import { S3Client } from '@aws-sdk/client-s3'
-import type { S3ServiceException } from '@aws-sdk/client-s3'
-import { clientConfig } from '../../runtime/aws/client-config.js'
-import type { AwsOptions } from '../../runtime/aws/client-config.js'
+import { S3Client, type S3ServiceException } from '@aws-sdk/client-s3'
+import { clientConfig, type AwsOptions } from '../../runtime/aws/client-config.js'
 import { transientCodes } from './s3-errors.js'
 
 export interface ClientOptions extends AwsOptions {

@@ -52,7 +52,8 @@ export async function exposeError(response: { statusCode: number; body: Readable
   if (response.statusCode >= 300) return
   const document = await buffer(response.body)
   // Names in a listing are escaped, so they cannot have this tag. The result of a deletion has it for each object that stays.
-  const [start, end] = [document.indexOf('<Error>'), document.lastIndexOf('</Error>')]
+  const start = document.indexOf('<Error>')
+  const end = document.lastIndexOf('</Error>')
   const isFailure = start >= 0 && end > start && !document.includes('</DeleteResult>')
   const error = isFailure ? document.subarray(start, end + '</Error>'.length) : undefined
   response.body = Readable.from([error ?? document])

@@ -11,12 +11,10 @@ import {
   ListObjectsV2Command,
   PutObjectCommand,
   S3ServiceException,
-} from '@aws-sdk/client-s3'
-import type {
-  ListObjectsV2CommandInput,
-  ListObjectsV2CommandOutput,
-  PutObjectCommandInput,
-  S3Client,
+  type ListObjectsV2CommandInput,
+  type ListObjectsV2CommandOutput,
+  type PutObjectCommandInput,
+  type S3Client,
 } from '@aws-sdk/client-s3'
 import type { ByteRange } from '../../meta/files/external-storage.js'
 import { limitedDocument, viaHeaders } from '../../runtime/aws/client-config.js'
@@ -24,10 +22,8 @@ import { notImplementedStatus, statusOf } from '../../runtime/aws/status.js'
 import { TransferLimit } from '../../runtime/aws/transfer-limit.js'
 import { BackupError, isArchived } from '../errors.js'
 import type { BackupStorage, OnArchived, SharedLocation } from './api.js'
-import { archiveProbeOf } from './s3-archives.js'
-import type { ArchiveProbe } from './s3-archives.js'
-import { openClient } from './s3-client.js'
-import type { ClientOptions } from './s3-client.js'
+import { archiveProbeOf, type ArchiveProbe } from './s3-archives.js'
+import { openClient, type ClientOptions } from './s3-client.js'
 import { credentialCodes, exposeError, rightRegionOf } from './s3-errors.js'
 
 export interface S3Options extends ClientOptions {
@@ -93,7 +89,8 @@ const headersOf = (args: unknown): Record<string, string> =>
 
 /** Computes an MD5 in slices, because hashing a large file at once would block the event loop of a store. */
 async function md5Of(bytes: Uint8Array): Promise<string> {
-  const [hash, sliceBytes] = [createHash('md5'), 256 << 10]
+  const hash = createHash('md5')
+  const sliceBytes = 256 << 10
   for (let at = 0; at < bytes.length; at += sliceBytes) {
     if (at > 0) await nextIteration()
     hash.update(bytes.subarray(at, at + sliceBytes))
@@ -138,7 +135,8 @@ async function inBatches<Item>(
 function reasonOf(error: unknown): string {
   const { name, message, code } = error as NodeJS.ErrnoException
   const text = message.split('\n')[0]! || (code ?? name)
-  const [status, s3Code] = [statusOf(error), error instanceof S3ServiceException ? `${name} ` : '']
+  const status = statusOf(error)
+  const s3Code = error instanceof S3ServiceException ? `${name} ` : ''
   return (status === undefined ? text : `HTTP ${status} ${s3Code}${text}`).replace(/[ .]+$/, '')
 }
 

@@ -4,8 +4,7 @@ import { commandTls } from '../../security/command-tls.js'
 import { openClientEnv } from '../../client/connect/client-env.js'
 import { quietLog } from '../../runtime/process/logging.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
-import { protocolVersion } from '../../wire/messages.js'
-import type { Hello } from '../../wire/messages.js'
+import { protocolVersion, type Hello } from '../../wire/messages.js'
 import { withConnection } from '../connection.js'
 
 export interface LinkOptions {

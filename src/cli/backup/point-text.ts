@@ -1,8 +1,7 @@
 /** Reads the argument of `restore --to`. */
 import { InvalidArgumentError } from 'commander'
 import type { WantedPoint } from '../../backup/points/intervals.js'
-import { composeTs } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { composeTs, type Ts } from '../../common/ids.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { parseDurationMs } from '../../config/units.js'
 import { temporal } from '../temporal.js'

@@ -2,11 +2,9 @@
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import { BackupError } from '../../backup/errors.js'
 import { ignore } from '../../common/assert.js'
-import { error, eventOf, info } from '../../health/events/draft.js'
-import type { Draft } from '../../health/events/draft.js'
+import { error, eventOf, info, type Draft } from '../../health/events/draft.js'
 import { plainEnv as env } from '../../health/events/reporter.js'
-import { withLink } from './link.js'
-import type { LinkOptions } from './link.js'
+import { withLink, type LinkOptions } from './link.js'
 
 /** The command's result does not depend on the report, so it does not wait long for a PD that is down. */
 const reportMsMax = 5_000

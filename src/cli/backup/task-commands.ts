@@ -1,21 +1,17 @@
 /** `karst backup status`, `confirm` and `stop`, which work on the cluster's log backup task and need no location. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { ClusterLink } from '../../backup/cluster-link.js'
-import { confirmTask, stopTask, taskStatus } from '../../backup/continuous.js'
-import type { TaskStatus } from '../../backup/continuous.js'
+import { confirmTask, stopTask, taskStatus, type TaskStatus } from '../../backup/continuous.js'
 import { BackupError } from '../../backup/errors.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { DirectoryStorage } from '../../backup/storage/directory.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import type { StorageLocation } from '../../meta/files/external-storage.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { durationOption } from '../arguments.js'
 import { printJson, printLine } from '../output.js'
 import { isClusterEncrypted, withKey } from './backup-key.js'
-import { withLink } from './link.js'
-import type { LinkOptions } from './link.js'
+import { withLink, type LinkOptions } from './link.js'
 
 interface Options extends LinkOptions {
   readonly json?: true

@@ -4,8 +4,7 @@ import type { Command } from 'commander'
 import { shellWord } from '../../common/shell.js'
 import { exitCodes } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
-import { lossOption } from '../node/loss-option.js'
-import type { LossOptions } from '../node/loss-option.js'
+import { lossOption, type LossOptions } from '../node/loss-option.js'
 import { printAdvice, printJson, printLine, printTable } from '../output.js'
 import { readPackage } from '../../deploy/debian-package.js'
 import { ClusterFolder, createFolder, topologyPath } from '../../deploy/folder.js'
@@ -22,8 +21,16 @@ import {
   upgrade,
 } from '../../deploy/operations.js'
 import { registerResetPassword } from './reset-password-command.js'
-import { change, dashboardOf, defaultFolder, hostArgument, subcommandsOf, worldOf } from './subcommand.js'
-import type { ChangeOptions, Options } from './subcommand.js'
+import {
+  change,
+  dashboardOf,
+  defaultFolder,
+  hostArgument,
+  subcommandsOf,
+  worldOf,
+  type ChangeOptions,
+  type Options,
+} from './subcommand.js'
 import { registerTrustCommands } from './trust-command.js'
 
 const statusMsMax = 30_000

@@ -1,6 +1,5 @@
 /** `--cluster DIR` of the commands that connect to a cluster. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { tlsVariables } from '../../security/command-tls.js'
 import { ports, withPort } from '../../deploy/layout.js'
 

@@ -1,8 +1,7 @@
 /** The flags and the output that the subcommands of `karst cluster` share. */
 import { hostname, userInfo } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import { exitCodes } from '../../runtime/process/command-error.js'
 import { durationOption } from '../arguments.js'
 import { isConfirmed } from '../confirm.js'

@@ -2,17 +2,14 @@
 import type { Command } from 'commander'
 import { emptyBytes, prefixEnd } from '../../common/encoding/bytes.js'
 import { errorText } from '../../common/error-text.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { type KeyRange, isBeforeEnd } from '../../common/keys/key-range.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
-import { storeRef } from '../../transport/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { storeRef, type RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import { keyArgument } from '../bytes-text.js'
-import { boundaryModes, engineKeysOf, engineSpaceOf, withKeyOptions } from '../key-modes.js'
-import type { KeyOptions } from '../key-modes.js'
+import { boundaryModes, engineKeysOf, engineSpaceOf, withKeyOptions, type KeyOptions } from '../key-modes.js'
 import { printJson, printLine } from '../output.js'
 import { pause } from '../time-limit.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
@@ -64,7 +61,8 @@ async function rangeOf(given: CompactOptions, pd: PdClient): Promise<KeyRange> {
   )
   if (start === undefined && givenEnd === undefined) return { start: emptyBytes, end: emptyBytes }
   const end = prefix?.some(byte => byte !== 0xff) ? prefixEnd(prefix) : givenEnd
-  const [engineKey, space] = [await engineKeysOf(given, pd), await engineSpaceOf(given, pd)]
+  const engineKey = await engineKeysOf(given, pd)
+  const space = await engineSpaceOf(given, pd)
   const range = { start: start?.length ? engineKey(start) : space.start, end: end?.length ? engineKey(end) : space.end }
   if (!isBeforeEnd(range.start, range.end)) throw usageError('the range is empty: --end must be above --start')
   return range
@@ -77,7 +75,8 @@ async function run(given: CompactOptions, command: Command): Promise<void> {
     throw usageError('give --store ID, a range (--prefix, or --start and --end), or --all alone')
   }
   await onCluster(command, async (connection, options) => {
-    const [known, range] = [await connection.pd.getStores(), await rangeOf(given, connection.pd)]
+    const known = await connection.pd.getStores()
+    const range = await rangeOf(given, connection.pd)
     const stores =
       given.store === undefined ? known.filter(store => store.state !== 'tombstone') : [mustStore(known, given.store)]
     const trusted =

@@ -1,15 +1,12 @@
 /** `karst ctl config`: shows and changes the settings of running stores and of PD. */
-import { Argument } from 'commander'
-import type { Command } from 'commander'
+import { Argument, type Command } from 'commander'
 import { errorText } from '../../common/error-text.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError, exitCodes, usageError } from '../../runtime/process/command-error.js'
-import { storeRef } from '../../transport/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { storeRef, type RpcChannel } from '../../transport/api.js'
 import type { Responses } from '../../wire/messages.js'
 import { printJson, printLine, printTable, safe } from '../output.js'
-import { idOption, mustStore, onCluster } from './ctl-cluster.js'
-import type { CtlOptions } from './ctl-cluster.js'
+import { idOption, mustStore, onCluster, type CtlOptions } from './ctl-cluster.js'
 import { openTrusted } from './trusted-channels.js'
 
 type Kind = 'store' | 'pd'

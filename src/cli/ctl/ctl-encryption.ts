@@ -1,16 +1,17 @@
 /** `karst ctl encryption`: shows what is encrypted under which key, rotates data keys, and rewrites old files. */
-import { InvalidArgumentError } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, type Command } from 'commander'
 import { errorText } from '../../common/error-text.js'
 import { bytesText } from '../../dashboard/format.js'
 import { formatBytes, parseBytes } from '../../config/units.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { withoutScheme } from '../../runtime/network/advertise.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
-import { rewriteBytesPerSecondMin } from '../../security/encryption/report.js'
-import type { EncryptionCommand, EncryptionReport } from '../../security/encryption/report.js'
-import { memberRef, storeRef } from '../../transport/api.js'
-import type { NodeRef, RpcChannel } from '../../transport/api.js'
+import {
+  rewriteBytesPerSecondMin,
+  type EncryptionCommand,
+  type EncryptionReport,
+} from '../../security/encryption/report.js'
+import { memberRef, storeRef, type NodeRef, type RpcChannel } from '../../transport/api.js'
 import { printJson, printLine, printTable, safe } from '../output.js'
 import { pause } from '../time-limit.js'
 import { idOption, mustStore, onCluster } from './ctl-cluster.js'
@@ -80,7 +81,8 @@ export function addEncryption(ctl: Command): void {
 
 async function targetsOf({ pd }: Connection, { store, member }: EncryptionOptions): Promise<Target[]> {
   const isAll = store === undefined && member === undefined
-  const [stores, members] = [await pd.getStores(), await pd.getMembers()]
+  const stores = await pd.getStores()
+  const members = await pd.getMembers()
   if (member !== undefined && !members.some(({ name }) => name === member))
     throw new CommandError(
       'NotFound',

@@ -1,6 +1,5 @@
 /** `karst ctl events`: prints the cluster's event history. */
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { storeId } from '../../common/ids.js'
 import { printable } from '../../dashboard/format.js'

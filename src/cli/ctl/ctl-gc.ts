@@ -1,11 +1,9 @@
 import type { Command } from 'commander'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import type { StoreHealth } from '../../wire/messages.js'
 import { onCluster } from './ctl-cluster.js'
-import { resolvedJson, resolvedOf } from './ctl-resolved.js'
-import type { Resolved } from './ctl-resolved.js'
+import { resolvedJson, resolvedOf, type Resolved } from './ctl-resolved.js'
 import { storedKeyText } from '../key-modes.js'
 import { printJson, printLine, printTable, safe } from '../output.js'
 

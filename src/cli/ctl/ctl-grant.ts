@@ -29,7 +29,8 @@ export function addGrants(ctl: Command): void {
         command: Command,
       ) => {
         await onCluster(command, async ({ pd }, options) => {
-          const [registry, access] = [await readRegistry(pd), given.readOnly === true ? 'read-only' : 'read-write']
+          const registry = await readRegistry(pd)
+          const access = given.readOnly === true ? 'read-only' : 'read-write'
           const keyspaces = named.map(text => keyspaceNumber(registry, text))
           const unconfirmed = await pd.setGrants(
             keyspaces.map(keyspace => ({ name, keyspace, access })),

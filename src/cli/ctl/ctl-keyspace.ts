@@ -12,8 +12,7 @@ import { askLine } from '../confirm.js'
 import { readRegistry } from '../grants.js'
 import { printJson, printLine, printNote, printTable } from '../output.js'
 import { hasTimeout, startTimeLimit, timeLeftMs } from '../time-limit.js'
-import { onCluster } from './ctl-cluster.js'
-import type { CtlOptions } from './ctl-cluster.js'
+import { onCluster, type CtlOptions } from './ctl-cluster.js'
 
 const help = `
 Examples:

@@ -1,9 +1,7 @@
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import { lockOf } from '../../client/txn/errors.js'
@@ -14,8 +12,7 @@ import type { RegionRoute } from '../../wire/messages.js'
 import type { LockQueue } from '../../wire/txn-messages.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
-import { recordModes, withRecordOptions } from './ctl-mvcc.js'
-import type { RecordOptions } from './ctl-mvcc.js'
+import { recordModes, withRecordOptions, type RecordOptions } from './ctl-mvcc.js'
 import { bytesJson, showKey } from '../bytes-text.js'
 import { keyParts, scopeText, storedKeyText, txnCodecOf } from '../key-modes.js'
 import { printJson, printLine, printNote, printTable } from '../output.js'
@@ -102,7 +99,8 @@ class LockView {
   }
 
   lockRow({ key, lockType, lockVersion, lockTtl, primaryLock }: LockInfo): unknown[] {
-    const [began, ttl] = [ago(this.#ageMs(lockVersion)), seconds(Number(lockTtl))]
+    const began = ago(this.#ageMs(lockVersion))
+    const ttl = seconds(Number(lockTtl))
     return [this.#text(key), lockType, lockVersion, began, ttl, this.#text(primaryLock)]
   }
 

@@ -1,13 +1,11 @@
 import type { Command } from 'commander'
 import { fromHex } from '../../common/encoding/bytes.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
-import { decodeInspection, describeInspection } from '../../mvcc/inspect.js'
-import type { KeyInspection } from '../../mvcc/inspect.js'
+import { decodeInspection, describeInspection, type KeyInspection } from '../../mvcc/inspect.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, keyArgument, showKey } from '../bytes-text.js'
-import { scopeText, storedTxnKey, txnCodecOf, txnModes, withKeyOptions } from '../key-modes.js'
-import type { KeyOptions } from '../key-modes.js'
+import { scopeText, storedTxnKey, txnCodecOf, txnModes, withKeyOptions, type KeyOptions } from '../key-modes.js'
 import { printJson, printLine, printNote } from '../output.js'
 import { callLeader } from './call-leader.js'
 import { onCluster } from './ctl-cluster.js'
@@ -30,7 +28,8 @@ export function addMvcc(ctl: Command): void {
   const about = 'show the lock, commit records and values of a transactional key, newest first'
   withRecordOptions(ctl.command('mvcc <key>').description(about), 20).action(
     async (text: string, given: RecordOptions, command: Command) => {
-      const [codec, asked] = [txnCodecOf(given), keyArgument(text, given.hex === true)]
+      const codec = txnCodecOf(given)
+      const asked = keyArgument(text, given.hex === true)
       await onCluster(command, async (connection, options) => {
         const key = storedTxnKey(codec, asked)
         const { writes, values, ...found } = await callLeader(

@@ -1,14 +1,11 @@
 /** `karst ctl node`: the stores of a host, shown and managed together. */
 import type { Command } from 'commander'
-import { obstacleLists, obstaclesOf } from '../../common/obstacles.js'
-import type { Obstacle } from '../../common/obstacles.js'
+import { obstacleLists, obstaclesOf, type Obstacle } from '../../common/obstacles.js'
 import { plural } from '../../common/plural.js'
 import { bytesText } from '../../dashboard/format.js'
 import type { PdClient } from '../../pd/api.js'
-import { nodeStatuses } from '../../pd/core/stores/node-status.js'
-import type { NodeStatus } from '../../pd/core/stores/node-status.js'
-import { Nodes, noNodeText } from '../../pd/core/stores/nodes.js'
-import type { NodeView } from '../../pd/core/stores/nodes.js'
+import { nodeStatuses, type NodeStatus } from '../../pd/core/stores/node-status.js'
+import { Nodes, noNodeText, type NodeView } from '../../pd/core/stores/nodes.js'
 import { evictionOf } from '../../pd/core/schedule/scheduler-names.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
@@ -246,7 +243,8 @@ async function remove(name: string, { wait }: { readonly wait?: true }, command:
     const isRemoved = (await pd.getStores()).every(
       store => store.state === 'tombstone' || !storeIds.includes(store.storeId),
     )
-    const [state, isSafeToStop] = [isRemoved ? 'removed' : 'removing', isRemoved && ofPd.length === 0]
+    const state = isRemoved ? 'removed' : 'removing'
+    const isSafeToStop = isRemoved && ofPd.length === 0
     if (options.json) return printJson({ ok: true, name: node.name, storeIds, state, isSafeToStop })
     const removed = isSafeToStop ? 'removed, and safe to stop' : 'removed'
     printLine(`node ${node.name} is ${isRemoved ? removed : 'being emptied; keep it running meanwhile'}`)

@@ -1,8 +1,7 @@
 import type { Command } from 'commander'
 import { noRegionText, noReplicaText } from '../../common/error-text.js'
 import { peerId, regionId, storeId } from '../../common/ids.js'
-import { peerOnStore } from '../../common/cluster/region.js'
-import type { PeerRef, Region } from '../../common/cluster/region.js'
+import { peerOnStore, type PeerRef, type Region } from '../../common/cluster/region.js'
 import type { PdClient } from '../../pd/api.js'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
 import type { Operator } from '../../wire/messages.js'
@@ -72,7 +71,8 @@ export function addMergeCommand(region: Command): void {
     .command('merge <region> <into>')
     .description('merge a region into an adjacent one, moving its replicas first if needed')
     .action(async (source: string, into: string, _given: unknown, command: Command) => {
-      const [from, target] = [idOption(source), idOption(into)]
+      const from = idOption(source)
+      const target = idOption(into)
       await onCluster(command, async ({ pd }, options) => {
         const route = await pd.getRegionById(regionId(from))
         if (route === undefined) throw new CommandError('RegionNotFound', noRegionText(from))

@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
-import { physicalOf } from '../../common/ids.js'
-import type { StoreId, Ts } from '../../common/ids.js'
+import { physicalOf, type StoreId, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { userKey } from '../../client/txn/errors.js'
 import type { StoreHealth } from '../../wire/messages.js'

@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
 import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
-import { regionId } from '../../common/ids.js'
-import type { RegionId } from '../../common/ids.js'
+import { regionId, type RegionId } from '../../common/ids.js'
 import { plural } from '../../common/plural.js'
 import type { PdClient } from '../../pd/api.js'
 import type { Connection } from '../../client/connect/connection.js'
@@ -11,8 +10,7 @@ import { durationOption } from '../arguments.js'
 import { attempts, callLeader, pauseMs } from './call-leader.js'
 import { idOption, onCluster, regionPages } from './ctl-cluster.js'
 import { keyArgument } from '../bytes-text.js'
-import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
-import type { KeyOptions } from '../key-modes.js'
+import { boundaryModes, engineKeysOf, withKeyOptions, type KeyOptions } from '../key-modes.js'
 import { isOpen } from './ctl-scheduler.js'
 import { printJson, printLine } from '../output.js'
 import { pause } from '../time-limit.js'
@@ -61,7 +59,9 @@ async function run(named: readonly number[], _given: unknown, command: Command):
     for (const key of keys) wanted.add(await regionFrom(connection, key))
     for await (const page of given.all ? regionPages(pd) : [])
       for (const { region } of page) wanted.add(region.regionId)
-    const [ids, untilMs, group] = [[...wanted], performance.now() + given.wait, given.group ?? `ctl-${Date.now()}`]
+    const ids = [...wanted]
+    const untilMs = performance.now() + given.wait
+    const group = given.group ?? `ctl-${Date.now()}`
     const outcomes: ScatterOutcome[] = []
     for (let at = 0; at < ids.length; at += regionsMax)
       outcomes.push(...(await scatter(pd, ids.slice(at, at + regionsMax), group, untilMs)))

@@ -7,8 +7,7 @@ import type { HotRegion } from '../../wire/schedule-messages.js'
 import { integerOption } from '../arguments.js'
 import { idOption, onCluster } from './ctl-cluster.js'
 import { keyArgument } from '../bytes-text.js'
-import { boundaryModes, engineKeysOf, withKeyOptions } from '../key-modes.js'
-import type { KeyOptions } from '../key-modes.js'
+import { boundaryModes, engineKeysOf, withKeyOptions, type KeyOptions } from '../key-modes.js'
 import { printAdvice, printFilters, printJson, printLine, printNote, printTable } from '../output.js'
 
 const actions = [

@@ -1,12 +1,15 @@
 import type { Command } from 'commander'
 import { ignore } from '../../common/assert.js'
 import { toHex } from '../../common/encoding/bytes.js'
-import { storeId } from '../../common/ids.js'
-import type { StoreId } from '../../common/ids.js'
+import { storeId, type StoreId } from '../../common/ids.js'
 import { haveMajority } from '../../common/cluster/region.js'
 import type { PdClient } from '../../pd/api.js'
-import { RecoveryRefusedError, UnsafeRecovery } from '../../recovery/unsafe-recovery.js'
-import type { RecoveredLoss, RecoveryReport } from '../../recovery/unsafe-recovery.js'
+import {
+  RecoveryRefusedError,
+  UnsafeRecovery,
+  type RecoveredLoss,
+  type RecoveryReport,
+} from '../../recovery/unsafe-recovery.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
 import { withinTimeLimit } from '../connection.js'
 import { idOption, onCluster, regionPages } from './ctl-cluster.js'

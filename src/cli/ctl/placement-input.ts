@@ -1,8 +1,14 @@
 /** Reads the input of `ctl placement set`, and converts the formats of pd-ctl and `placement show --json` to the one that PD accepts. */
 import { isObject } from '../../common/encoding/json.js'
 import type { BundleJson } from '../../pd/core/rules/placement-json.js'
-import { joinLines, nameOfFile, pastedTextHint, streamLines, textBytesMax } from '../../runtime/files/text-file.js'
-import type { TextLine } from '../../runtime/files/text-file.js'
+import {
+  joinLines,
+  nameOfFile,
+  pastedTextHint,
+  streamLines,
+  textBytesMax,
+  type TextLine,
+} from '../../runtime/files/text-file.js'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
 
 /** Whether the text is invalid JSON regardless of what follows it. */
@@ -18,7 +24,8 @@ function isBroken(text: string): boolean {
 
 /** JSON.parse gives no position for most mistakes, so this searches for the first line at which the text is broken. */
 function brokenLine(lines: readonly TextLine[]): number {
-  let [low, high] = [1, lines.length]
+  let low = 1
+  let high = lines.length
   while (low < high) {
     const middle = (low + high) >> 1
     if (

@@ -1,8 +1,7 @@
 /** The operations of `karst kv` on the keys of each `--mode`. */
 import type { KeyRangeInput } from '../../client/arguments.js'
 import type { KarstClient } from '../../client/client.js'
-import { internalKeys } from '../../client/delete-bounds.js'
-import type { InternalKeys } from '../../client/delete-bounds.js'
+import { internalKeys, type InternalKeys } from '../../client/delete-bounds.js'
 import { RawClient } from '../../client/raw-client.js'
 import { v1Keyspace } from '../../client/v1-keyspace.js'
 import { equalBytes, prefixEnd, utf8 } from '../../common/encoding/bytes.js'
@@ -12,8 +11,7 @@ import type { Row } from '../../engine/api.js'
 import { usageError } from '../../runtime/process/command-error.js'
 import { keyArgument } from '../bytes-text.js'
 import { withClient } from '../connection.js'
-import { hasV1Ttl } from '../key-modes.js'
-import type { KeyOptions } from '../key-modes.js'
+import { hasV1Ttl, type KeyOptions } from '../key-modes.js'
 import { parseTypedKey, typedRange, typedRangeOfPrefix } from './typed-spelling.js'
 
 export interface KvOptions extends KeyOptions {

@@ -6,8 +6,7 @@ import { bytesJson, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
 import { dataModes, scopeText } from '../key-modes.js'
 import { jsonText, padded, printNote, widthOf, writeSlowly } from '../output.js'
-import { isHex, keyOf, rangeOf, typedRangesOf, withKeys } from './kv-keys.js'
-import type { KvOptions, RangeOptions } from './kv-keys.js'
+import { isHex, keyOf, rangeOf, typedRangesOf, withKeys, type KvOptions, type RangeOptions } from './kv-keys.js'
 import { showTypedKey } from './typed-spelling.js'
 
 /** Maximum number of keys in one request. Their values are in memory at the same time. */

@@ -11,10 +11,8 @@ import { bytesJson, keyArgument, rowKey, rowValue } from '../bytes-text.js'
 import { failureOf } from '../failures.js'
 import { scopeText, txnModes } from '../key-modes.js'
 import { jsonText, printLine, printNote, writeSlowly } from '../output.js'
-import { isHex, onCluster, txnTranslation } from './kv-keys.js'
-import type { KvOptions } from './kv-keys.js'
-import { statementsOfArgument, statementsOfLine } from './txn-syntax.js'
-import type { Statement } from './txn-syntax.js'
+import { isHex, onCluster, txnTranslation, type KvOptions } from './kv-keys.js'
+import { statementsOfArgument, statementsOfLine, type Statement } from './txn-syntax.js'
 
 /** The line of a script that is being read or run. */
 interface Place {
@@ -175,7 +173,8 @@ class TxnSession {
   }
 
   async #run(txn: Transaction, word: string, words: Statement): Promise<void> {
-    const [hex, translation] = [isHex(this.#options), txnTranslation(this.#options)]
+    const hex = isHex(this.#options)
+    const translation = txnTranslation(this.#options)
     const given = (at: number): Uint8Array => (words[at]!.isQuoted ? bytesArgument : keyArgument)(words[at]!.text, hex)
     const key = (at = 0): Uint8Array => translation.key(given(at))
     const takes = (least: number, most = least): void => {

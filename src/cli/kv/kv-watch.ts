@@ -5,8 +5,7 @@ import { usageError } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { bytesJson, rowKey, rowValue } from '../bytes-text.js'
 import { jsonText, writeSlowly } from '../output.js'
-import { isHex, keyOf, onCluster, rangeOf, txnTranslation } from './kv-keys.js'
-import type { RangeOptions } from './kv-keys.js'
+import { isHex, keyOf, onCluster, rangeOf, txnTranslation, type RangeOptions } from './kv-keys.js'
 
 interface WatchCommandOptions extends RangeOptions {
   readonly from?: string

@@ -30,7 +30,8 @@ function parse(text: string, end: RegExp): Statement[] {
   const statements: Word[][] = [[]]
   const isEnd = (at: number): boolean => endsAt(end, text, at)
   for (let at = 0; at < text.length;) {
-    const [words, start] = [statements.at(-1)!, at]
+    const words = statements.at(-1)!
+    const start = at
     if (isEnd(at)) {
       statements.push([])
       at++

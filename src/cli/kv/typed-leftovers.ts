@@ -4,8 +4,7 @@
  */
 import { shellWord } from '../../common/shell.js'
 import { printJson, printLine, printNote } from '../output.js'
-import { isHex, typedRangesOf } from './kv-keys.js'
-import type { Keys, KvOptions, RangeOptions } from './kv-keys.js'
+import { isHex, typedRangesOf, type Keys, type KvOptions, type RangeOptions } from './kv-keys.js'
 import { parseTypedKey, showTypedKey } from './typed-spelling.js'
 
 export interface Leftover {

@@ -1,11 +1,18 @@
 import { existsSync } from 'node:fs'
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { nearest } from '../../common/did-you-mean.js'
 import type { Field, Schema, Value } from '../../config/fields.js'
 import { LiveConfig } from '../../config/live.js'
-import { describeSchema, flagText, loadConfig, mistakeText, written } from '../../config/load.js'
-import type { ConfigInput, ConfigMistake, ConfigValues } from '../../config/load.js'
+import {
+  describeSchema,
+  flagText,
+  loadConfig,
+  mistakeText,
+  written,
+  type ConfigInput,
+  type ConfigMistake,
+  type ConfigValues,
+} from '../../config/load.js'
 import { anyNameMistakes } from '../../config/any-name.js'
 import { plaintextMistakes } from '../../config/plaintext.js'
 import { tlsSettings } from '../../config/security-fields.js'
@@ -168,7 +175,8 @@ export async function readNodeOptions(
 
 const exposedMasterKeys = (values: ConfigValues): ConfigMistake[] =>
   ['master-key', 'previous-master-key'].flatMap(name => {
-    const [where, type] = [`security.encryption.${name}.path`, values.text(`security.encryption.${name}.type`)]
+    const where = `security.encryption.${name}.path`
+    const type = values.text(`security.encryption.${name}.type`)
     const exposure = type === 'file' ? keyExposureAt(values.text(where)) : undefined
     return exposure === undefined ? [] : { where, text: `${values.text(where)} ${exposure}` }
   })

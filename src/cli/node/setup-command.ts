@@ -25,7 +25,9 @@ export function register(program: Command): void {
       loadAddon()
       const { ensureCodeCache } = await import('#scripts/install/bundle-loader.mjs')
       ensureCodeCache()
-      const [version, addon, sockets] = [karstVersion(), addonPath(), socketLibraryStatus()]
+      const version = karstVersion()
+      const addon = addonPath()
+      const sockets = socketLibraryStatus()
       if (json) printJson({ version, addon, sockets })
       else printLine(`karst ${version} is ready\naddon    ${addon}\nsockets  ${sockets.library}: ${sockets.reason}`)
     })

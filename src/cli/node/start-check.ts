@@ -25,10 +25,8 @@ function checkWritable(path: string, mode = W_OK): void {
 const hasKey = (values: ConfigValues, key: string): boolean => values.schema.fields.some(field => field.key === key)
 
 function dataDirsOf(values: ConfigValues): { isNode: boolean; dataKey: string; dataDirs: readonly string[] } {
-  const [isNode, dataKey] = [
-    hasKey(values, 'node.stores'),
-    hasKey(values, 'data-dir') ? 'data-dir' : 'storage.data-dir',
-  ]
+  const isNode = hasKey(values, 'node.stores')
+  const dataKey = hasKey(values, 'data-dir') ? 'data-dir' : 'storage.data-dir'
   return { isNode, dataKey, dataDirs: isNode ? values.list(dataKey) : [values.text(dataKey)] }
 }
 

@@ -3,8 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ignore } from '../../common/assert.js'
 import type { Fault, Playground } from '../../dashboard/api.js'
 import type { Connection } from '../../client/connect/connection.js'
-import { DemoLoad, hotItem, prepareDemo } from './demo-load.js'
-import type { Stress } from './demo-load.js'
+import { DemoLoad, hotItem, prepareDemo, type Stress } from './demo-load.js'
 
 export interface Scene {
   readonly seconds: number

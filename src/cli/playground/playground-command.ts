@@ -1,5 +1,4 @@
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { faults } from '../../dashboard/api.js'
 import { createFilesPrivately } from '../../runtime/files/private-files.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
@@ -8,18 +7,21 @@ import { StoreFaults } from '../../server/process/store-faults.js'
 import { twoCitiesNetwork } from '../../verify/zones/three-zones.js'
 import { integerOption } from '../arguments.js'
 import { startPlaygroundApi } from './playground-api.js'
-import { PlaygroundControl } from './playground-control.js'
-import type { ControlledZones, FaultyStore } from './playground-control.js'
+import { PlaygroundControl, type ControlledZones, type FaultyStore } from './playground-control.js'
 import { expose, exposedHosts } from './playground-expose.js'
 import { geoDataDir, geoOptions, placeInZones } from './playground-geo.js'
-import { announce, commandLine, defaultPdPort, reportExit } from './playground-output.js'
-import type { NodeRow, PlaygroundOptions, Running } from './playground-output.js'
-import { Child, extraStoreArgs, isOfPd, spawnPlayground } from './playground-processes.js'
-import type { PlaygroundPlan } from './playground-processes.js'
-import { openPlaygroundTls } from './playground-tls.js'
-import type { PlaygroundTls } from './playground-tls.js'
-import { defaultTidbPort, PlaygroundTidb } from './playground-tidb.js'
-import type { TidbRow } from './playground-tidb.js'
+import {
+  announce,
+  commandLine,
+  defaultPdPort,
+  reportExit,
+  type NodeRow,
+  type PlaygroundOptions,
+  type Running,
+} from './playground-output.js'
+import { Child, extraStoreArgs, isOfPd, spawnPlayground, type PlaygroundPlan } from './playground-processes.js'
+import { openPlaygroundTls, type PlaygroundTls } from './playground-tls.js'
+import { defaultTidbPort, PlaygroundTidb, type TidbRow } from './playground-tidb.js'
 
 const help = `
 Examples:
@@ -125,7 +127,8 @@ async function runProcesses(
     throw error
   })
   const all = (): readonly Child[] => [...children.pd, ...children.stores]
-  const [control, stopping] = [new PlaygroundControl(faults), new AbortController()]
+  const control = new PlaygroundControl(faults)
+  const stopping = new AbortController()
   for (const member of children.pd) member.serve(control)
   const stopped = onStopSignal(
     () => {
@@ -347,7 +350,8 @@ async function runInMemory(
     const at = text.indexOf('=')
     return [text.substring(0, at < 0 ? text.length : at), at < 0 ? '' : text.substring(at + 1)]
   }
-  const [control, stopping] = [new PlaygroundControl(faults.filter(fault => fault !== 'pause')), new AbortController()]
+  const control = new PlaygroundControl(faults.filter(fault => fault !== 'pause'))
+  const stopping = new AbortController()
   const inner = Array.from({ length: stores }, () => new StoreFaults())
   const cluster = await loadAndStartCluster({
     playground: { control, faults: inner },

@@ -121,7 +121,8 @@ function onZone({ geo }: ControlledCluster, action: 'cut-zone' | 'heal-zone', id
     network,
     network: { zones },
   } = geo
-  const [zone, cutOff] = [zones[id - 1], zones.find(one => network.isIsolated(one))]
+  const zone = zones[id - 1]
+  const cutOff = zones.find(one => network.isIsolated(one))
   if (zone === undefined)
     throw new Error(`the zones of this playground are ${zones.map((one, at) => `${at + 1} (${one})`).join(', ')}`)
   if (action === 'heal-zone') {

@@ -5,8 +5,7 @@
  * port on loopback. The nodes keep advertising 127.0.0.1, which is also right for a host that publishes each port under its own number.
  * They see every relayed client as local, so the dashboard needs no token, and anyone who reaches the relays is an admin.
  */
-import { isIPv4 } from 'node:net'
-import type { Socket } from 'node:net'
+import { isIPv4, type Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { isPlaintextAllowed } from '../../config/plaintext.js'
 import { isLoopback, portOf } from '../../runtime/network/advertise.js'

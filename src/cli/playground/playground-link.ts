@@ -3,8 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import { ignore } from '../../common/assert.js'
 import type { Action, Playground, PlaygroundState } from '../../dashboard/api.js'
 import { usageError } from '../../runtime/process/command-error.js'
-import { StoreFaults } from '../../server/process/store-faults.js'
-import type { InnerFault } from '../../server/process/store-faults.js'
+import { StoreFaults, type InnerFault } from '../../server/process/store-faults.js'
 
 /** A request from PD. Without an action, it only asks for the state. */
 interface LinkRequest {

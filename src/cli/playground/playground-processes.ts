@@ -1,5 +1,4 @@
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { join, resolve as resolvePath } from 'node:path'
 import { createInterface } from 'node:readline'
 import { addonPath } from '#first-use'
@@ -169,7 +168,9 @@ const secretFileOf = (dataDir: string): string => join(dataDir, 'cluster-secret'
 
 /** Arguments of `karst` that add a store to a running playground. Its paths are absolute. */
 export function extraStoreArgs(plan: PlaygroundPlan, pdAddresses: readonly string[]): readonly string[] {
-  const [dataDir, anyPort, number] = [resolvePath(plan.dataDir), '127.0.0.1:0', plan.stores + 1]
+  const dataDir = resolvePath(plan.dataDir)
+  const anyPort = '127.0.0.1:0'
+  const number = plan.stores + 1
   return [
     'store',
     '--addr',
@@ -294,7 +295,8 @@ export async function spawnPlayground(
       ],
     }),
   )
-  const [pdPlans, storePlans] = [await inZones(pd, plan.network), await inZones(stores, plan.network)]
+  const pdPlans = await inZones(pd, plan.network)
+  const storePlans = await inZones(stores, plan.network)
   return { pd: pdPlans.map(one => new Child(one, logDir)), stores: storePlans.map(one => new Child(one, logDir)) }
 }
 

@@ -2,8 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { TestAuthority } from '../../security/test-authority.js'
-import type { CertificateFiles } from '../../security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../security/test-authority.js'
 import { expiryMsOf } from '../../transport/tls/credentials.js'
 
 const names = ['node', 'tidb', 'admin', 'writer', 'reader'] as const
@@ -25,13 +24,11 @@ export async function openPlaygroundTls({
   readonly inMemory?: true
 }): Promise<PlaygroundTls> {
   const authority = new TestAuthority(inMemory ? temporaryFolder() : join(dataDir, 'tls'))
-  const [node, tidb, admin, writer, reader] = [
-    authority.filesOf('node'),
-    authority.filesOf('tidb'),
-    authority.filesOf('admin'),
-    authority.filesOf('writer'),
-    authority.filesOf('reader'),
-  ]
+  const node = authority.filesOf('node')
+  const tidb = authority.filesOf('tidb')
+  const admin = authority.filesOf('admin')
+  const writer = authority.filesOf('writer')
+  const reader = authority.filesOf('reader')
   const isNew = !isUsable(authority.filesOf('ca'))
   if (isNew) await authority.create()
   for (const name of names) if (isNew || !isUsable(authority.filesOf(name))) await authority.issue(name)

@@ -25,7 +25,8 @@ const carriageReturn = 0x0d
  * @param isUtf8File  whole lines that are valid stay in one piece, because the decoder cannot fail on them
  */
 function* pieces(bytes: Buffer, isUtf8File: boolean): Generator<Buffer> {
-  const [first, last] = [bytes.indexOf(lineFeed) + 1, bytes.lastIndexOf(lineFeed) + 1]
+  const first = bytes.indexOf(lineFeed) + 1
+  const last = bytes.lastIndexOf(lineFeed) + 1
   if (isUtf8File && isUtf8(bytes.subarray(first, last))) {
     yield* pieces(bytes.subarray(0, first), false)
     yield bytes.subarray(first, last)

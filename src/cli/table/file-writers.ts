@@ -4,8 +4,7 @@ import type { Column } from '../../client/table/schema.js'
 import { textOf } from '../../client/table/text-forms.js'
 import { usageError } from '../../runtime/process/command-error.js'
 import { escapeFormula, escapeMark } from './formulas.js'
-import { rowJson } from './shape.js'
-import type { Row, Shape } from './shape.js'
+import { rowJson, type Row, type Shape } from './shape.js'
 
 export interface FileWriter {
   readonly head: string

@@ -1,8 +1,7 @@
 /** Splits the lines of CSV, or of the text format of PostgreSQL's COPY, into cells. */
 import { CsvError, Parser } from 'csv-parse'
 import { BadRow } from './bad-row.js'
-import { rowCharsMax } from './file-text.js'
-import type { Line } from './file-text.js'
+import { rowCharsMax, type Line } from './file-text.js'
 
 export interface Cell {
   readonly text: string
@@ -31,7 +30,9 @@ const csvProblems: Readonly<Record<string, string>> = {
 
 const tooWide = (line: number): BadRow => new BadRow({ line }, `the row has more than the limit of ${cellsMax} cells`)
 
-const [quote, lineFeed, carriageReturn] = [0x22, 0x0a, 0x0d]
+const quote = 0x22
+const lineFeed = 0x0a
+const carriageReturn = 0x0d
 
 /**
  * Follows the parser through its input, to find the line of each record and the cells that had quotes. The parser's own count takes a

@@ -3,8 +3,7 @@ import { columnsOf } from '../../client/table/catalog.js'
 import type { Column, TableDefinition } from '../../client/table/schema.js'
 import type { Table } from '../../client/table/table.js'
 import { jsonOf } from '../../client/table/text-forms.js'
-import { describe } from '../../client/table/values.js'
-import type { JsonData, Value } from '../../client/table/values.js'
+import { describe, type JsonData, type Value } from '../../client/table/values.js'
 
 export type Row = Record<string, Value>
 export type AnyTable = Table<Row, string>

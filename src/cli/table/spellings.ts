@@ -1,8 +1,6 @@
 /** Reads the values that people and spreadsheets write: it brings local spellings into the text forms, and refuses ambiguous ones. */
-import { TextFormError, valueOfJson, valueOfText } from '../../client/table/text-forms.js'
-import type { TextOptions } from '../../client/table/text-forms.js'
-import { describe } from '../../client/table/values.js'
-import type { ColumnType, Value } from '../../client/table/values.js'
+import { TextFormError, valueOfJson, valueOfText, type TextOptions } from '../../client/table/text-forms.js'
+import { describe, type ColumnType, type Value } from '../../client/table/values.js'
 import { usageError } from '../../runtime/process/command-error.js'
 import { temporal } from '../temporal.js'
 

@@ -6,8 +6,7 @@ import { printJson, printJsonList, printLine, printNote, printTable, safe } from
 import { hasTimeout, timeoutHelp } from '../time-limit.js'
 import { addExport } from './table-export.js'
 import { addImport } from './table-import.js'
-import { onCluster, onTable } from './table-options.js'
-import type { TableOptions } from './table-options.js'
+import { onCluster, onTable, type TableOptions } from './table-options.js'
 import { addRowCommands } from './table-rows.js'
 
 const help = `

@@ -1,14 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, fstatSync, statSync, writeFileSync } from 'node:fs'
 import { link, open, realpath, rename, rm } from 'node:fs/promises'
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
 import { printJson, printLine, safeLines, writeSlowly } from '../output.js'
 import { withProgress } from './progress.js'
 import { namesOf } from './shape.js'
-import { delimiterOption, formatOf, onTable, rowsText, withExpiredFlag } from './table-options.js'
-import type { TableOptions } from './table-options.js'
+import { delimiterOption, formatOf, onTable, rowsText, withExpiredFlag, type TableOptions } from './table-options.js'
 
 interface ExportOptions extends TableOptions {
   readonly format?: 'jsonl' | 'csv'

@@ -1,5 +1,4 @@
-import { Option } from 'commander'
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { KarstClient } from '../../client/client.js'
 import { InvalidArgumentError, LimitExceededError } from '../../client/errors.js'
 import { checkDefinition } from '../../client/table/catalog.js'
@@ -17,8 +16,7 @@ import { BadRow } from './bad-row.js'
 import type { FileOptions, FileRow } from './file-rows.js'
 import { Loader } from './loader.js'
 import { withProgress } from './progress.js'
-import { Shape } from './shape.js'
-import type { AnyTable } from './shape.js'
+import { Shape, type AnyTable } from './shape.js'
 import {
   delimiterOption,
   existingTable,
@@ -27,8 +25,8 @@ import {
   onCluster,
   rowsText,
   withSpellings,
+  type TableOptions,
 } from './table-options.js'
-import type { TableOptions } from './table-options.js'
 
 interface ImportOptions extends TableOptions, Partial<FileOptions> {
   readonly create?: string

@@ -1,14 +1,12 @@
 /** What the subcommands of `karst table` share. */
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import type { KarstClient } from '../../client/client.js'
 import { InvalidArgumentError as ClientArgumentError, KeyspaceReplacedError } from '../../client/errors.js'
 import { checkName } from '../../client/table/catalog.js'
 import { openTable } from '../../client/table/table.js'
 import { CommandError, usageError } from '../../runtime/process/command-error.js'
 import { withClient } from '../connection.js'
-import { Shape } from './shape.js'
-import type { AnyTable } from './shape.js'
+import { Shape, type AnyTable } from './shape.js'
 
 export interface TableOptions {
   readonly pd: readonly string[]

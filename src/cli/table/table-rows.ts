@@ -6,17 +6,21 @@ import type { Condition, Expr } from '../../client/table/expressions.js'
 import type { Query } from '../../client/table/query.js'
 import type { Column } from '../../client/table/schema.js'
 import { TextFormError, textOf } from '../../client/table/text-forms.js'
-import { describe } from '../../client/table/values.js'
-import type { Value } from '../../client/table/values.js'
+import { describe, type Value } from '../../client/table/values.js'
 import { exitCodes, usageError } from '../../runtime/process/command-error.js'
 import { integerOption } from '../arguments.js'
 import { printJson, printJsonList, printLine, printNote, printTable, printTablePages } from '../output.js'
-import { namesOf, rowJson } from './shape.js'
-import type { AnyTable, Row, Shape } from './shape.js'
-import { Spellings } from './spellings.js'
-import type { SpellingOptions } from './spellings.js'
-import { listOption, onTable, repeated, rowsText, withExpiredFlag, withSpellings } from './table-options.js'
-import type { TableOptions } from './table-options.js'
+import { namesOf, rowJson, type AnyTable, type Row, type Shape } from './shape.js'
+import { Spellings, type SpellingOptions } from './spellings.js'
+import {
+  listOption,
+  onTable,
+  repeated,
+  rowsText,
+  withExpiredFlag,
+  withSpellings,
+  type TableOptions,
+} from './table-options.js'
 
 type RowOptions = TableOptions & SpellingOptions & ExpiredOption
 interface ScanOptions extends RowOptions {

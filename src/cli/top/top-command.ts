@@ -4,8 +4,7 @@ import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { ignore } from '../../common/assert.js'
-import { apiPrefix } from '../../dashboard/api.js'
-import type { Overview } from '../../dashboard/api.js'
+import { apiPrefix, type Overview } from '../../dashboard/api.js'
 import { printable, staleAfterMs } from '../../dashboard/format.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import { readSecretFile } from '../../security/cluster-secret.js'
@@ -69,7 +68,8 @@ async function fetchOverview(
   signal: AbortSignal | undefined,
 ): Promise<Overview> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-  const [failures, tls] = [[] as string[], commandTls()]
+  const failures = [] as string[]
+  const tls = commandTls()
   for (const address of addresses) {
     try {
       const request = httpGet(address, `${apiPrefix}overview`, tls, { headers, signal, timeout: responseMsMax })

@@ -192,7 +192,8 @@ export function screenOf(
   overview: Overview,
   { columns, rows: height }: { readonly columns: number; readonly rows: number },
 ): string[] {
-  const [top, sections] = [headOf(overview).map(printable), sectionsOf(overview)]
+  const top = headOf(overview).map(printable)
+  const sections = sectionsOf(overview)
   const shown = sections.map(({ rows }) => rows.length)
   for (
     let over = shown.reduce((sum, count) => sum + count + 2, top.length - height);

@@ -7,8 +7,7 @@
  * it refuses a new call at once if the queue would leave it too little time.
  */
 import type { Env } from '../../common/env.js'
-import { CallQueue } from './call-queue.js'
-import type { QueuedCall } from './call-queue.js'
+import { CallQueue, type QueuedCall } from './call-queue.js'
 import { Rank } from '../progress.js'
 import { WindowSize } from './window-size.js'
 

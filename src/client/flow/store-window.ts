@@ -4,12 +4,10 @@ import { smallBytesMax } from '../../transport/segments/segment-sender.js'
 import type { WaitCause } from '../../wire/queue-report.js'
 import type { rowOf } from '../../wire/requests.js'
 import { withoutFrames } from '../caller-stack.js'
-import { givenMsOf, OverloadedError } from '../errors.js'
-import type { TimeLimit } from '../errors.js'
+import { givenMsOf, OverloadedError, type TimeLimit } from '../errors.js'
 import { Fifo } from './fifo.js'
 import { Lane } from './lane.js'
-import { Rank } from '../progress.js'
-import type { Progress } from '../progress.js'
+import { Rank, type Progress } from '../progress.js'
 
 /** The settings of a call that choose its lane. */
 export interface LaneChoice extends TimeLimit {

@@ -1,7 +1,6 @@
 import type { Env, Timer } from '../../common/env.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
-import { AbortedError, givenMsOf, TimeoutError } from '../errors.js'
-import type { TimeLimit } from '../errors.js'
+import { AbortedError, givenMsOf, TimeoutError, type TimeLimit } from '../errors.js'
 
 interface Limit extends TimeLimit {
   readonly atMs: number

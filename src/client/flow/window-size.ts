@@ -9,8 +9,7 @@
  * The server reports the time queued. A wait for admission is all queue. The time of a request that has begun also has a *base* that
  * sending less does not shorten, such as a slow disk or the way to the other replicas, and only the rest counts.
  */
-import { knob, knobValue } from '../../common/knobs.js'
-import type { Knobs } from '../../common/knobs.js'
+import { knob, knobValue, type Knobs } from '../../common/knobs.js'
 
 /** The smallest window. Fewer requests than this are too few to be the cause of a queue. */
 const leastKnob = knob('client.window.least', { usual: 8, least: 2 })

@@ -5,15 +5,13 @@
  * makes unknown outcomes harmless: the next transaction either sees the earlier one or keeps it from committing.
  */
 import type { Timer } from '../../common/env.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { ClosedError, KeyspaceReplacedError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
 import type { Transaction } from '../txn/transaction.js'
 import { LockLostError } from '../fencing/errors.js'
 import { lossOf } from '../txn/fence-check.js'
-import { isTransient } from './queue.js'
-import type { LockQueue } from './queue.js'
+import { isTransient, type LockQueue } from './queue.js'
 import { entryText, holderKey, holderText, lockKeys } from '../fencing/records.js'
 
 /** The part of the TTL after which an entry is renewed. */
@@ -176,7 +174,8 @@ export class Contender {
 
   /** Takes the lock, or else a place in the queue. @returns the token if this contender is the holder */
   async #claim(txn: Transaction, givesUp: () => boolean): Promise<bigint | undefined> {
-    const [queue, ticket] = [this.#queue, this.#ticket]
+    const queue = this.#queue
+    const ticket = this.#ticket
     const { holder } = await queue.read(txn)
     if (holder === undefined && queue.isTurn(ticket)) {
       // The previous token is below the commit of its grant, and that is in this snapshot. So tokens increase.

@@ -2,16 +2,14 @@
 import { checkOptions, checkSignal, timeoutMsMax, toTimeoutMs } from '../arguments.js'
 import { inCaller, withCallerStack } from '../caller-stack.js'
 import { TimeoutError } from '../errors.js'
-import { readFields } from '../raw-client.js'
-import type { ReadOptions } from '../raw-client.js'
+import { readFields, type ReadOptions } from '../raw-client.js'
 import { limitArguments } from '../surplus-arguments.js'
 import { optionNames } from '../warnings.js'
 import type { Contender } from './contender.js'
 import type { Fence } from '../fencing/fence.js'
 import { Lock } from './lock.js'
 import type { AcquireOptions, Locks } from './locks.js'
-import { skipTransient } from './queue.js'
-import type { LockQueue } from './queue.js'
+import { skipTransient, type LockQueue } from './queue.js'
 import { checkName, checkValue } from '../fencing/records.js'
 
 /** The leader of an election, as others see it. As a `fence`, it requires that this leader is still in office. */

@@ -9,16 +9,21 @@ import type { Timer } from '../../common/env.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import { KarstError, PdUnreachableError, PermissionDeniedError, TimeoutError, TooOldError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
-import { Transaction } from '../txn/transaction.js'
-import type { TxnServices } from '../txn/transaction.js'
-import { Watch } from '../txn/watch.js'
-import type { WatchFeeds } from '../txn/watch.js'
+import { Transaction, type TxnServices } from '../txn/transaction.js'
+import { Watch, type WatchFeeds } from '../txn/watch.js'
 import type { WatchEvent } from '../txn/watch-transactions.js'
 import { Places } from './places.js'
-import { QueueView } from './queue-view.js'
-import type { QueueState } from './queue-view.js'
-import { checkPlace, entryText, holderKey, holderTicket, lockKeys, toEntry, toHolder } from '../fencing/records.js'
-import type { Holder } from '../fencing/records.js'
+import { QueueView, type QueueState } from './queue-view.js'
+import {
+  checkPlace,
+  entryText,
+  holderKey,
+  holderTicket,
+  lockKeys,
+  toEntry,
+  toHolder,
+  type Holder,
+} from '../fencing/records.js'
 
 /** The watch outlives its last user by this long, so that a busy lock does not start one for each waiter. */
 const lingerMs = 1_000
@@ -249,7 +254,8 @@ export class LockQueue {
   async #evict(signal: AbortSignal): Promise<void> {
     const { calls, timeoutMs } = this.services
     for (let backoff = calls.backoff(); !signal.aborted;) {
-      const [atMs, nowMs] = [this.view.dueAtMs, this.nowMs]
+      const atMs = this.view.dueAtMs
+      const nowMs = this.nowMs
       if (nowMs < atMs) {
         backoff = calls.backoff()
         await this.until(() => this.view.dueAtMs < atMs, atMs, signal)

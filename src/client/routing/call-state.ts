@@ -1,6 +1,5 @@
 import { assert } from '../../common/assert.js'
-import { UndeterminedError } from '../errors.js'
-import type { KarstError } from '../errors.js'
+import { UndeterminedError, type KarstError } from '../errors.js'
 
 /**
  * When a request may be retried. A `read`: always. A `write`: only if it was definitely not applied. An `idempotentWrite`: also when

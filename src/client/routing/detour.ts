@@ -1,6 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { attemptOf, expecting } from '../../transport/api.js'
-import type { CallOptions, CallResult, RpcChannel } from '../../transport/api.js'
+import { attemptOf, expecting, type CallOptions, type CallResult, type RpcChannel } from '../../transport/api.js'
 import type { Requests, RpcName } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 

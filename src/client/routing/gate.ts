@@ -1,7 +1,6 @@
 import type { Env } from '../../common/env.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
-import { withTimeLeft } from './region-call.js'
-import type { CallSettings } from './region-call.js'
+import { withTimeLeft, type CallSettings } from './region-call.js'
 import { Waits } from '../flow/waits.js'
 
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */

@@ -1,10 +1,15 @@
 import { textKeyAt } from '../../common/encoding/bytes.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { epochIsStale, peerOnStore, sameEpoch } from '../../common/cluster/region.js'
-import type { Epoch, PeerRef, Region } from '../../common/cluster/region.js'
+import {
+  epochIsStale,
+  peerOnStore,
+  sameEpoch,
+  type Epoch,
+  type PeerRef,
+  type Region,
+} from '../../common/cluster/region.js'
 import { SpanIndex } from '../../common/cluster/span-index.js'
-import { Route } from './route.js'
-import type { RouteOwner } from './route.js'
+import { Route, type RouteOwner } from './route.js'
 
 const doubtedMax = 1_024
 /** Unpacking adds about this multiple of a route's packed size. */

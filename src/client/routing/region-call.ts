@@ -1,7 +1,13 @@
 import { unreachable } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
-import { heldIngestMsMax, isHeldIngest, isRegionError, refusesCertificate } from '../../common/errors.js'
-import type { RequestError, ServerError } from '../../common/errors.js'
+import {
+  heldIngestMsMax,
+  isHeldIngest,
+  isRegionError,
+  refusesCertificate,
+  type RequestError,
+  type ServerError,
+} from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
@@ -11,8 +17,7 @@ import { noExtras } from '../../wire/context.js'
 import type { RequestContext, RequestExtras, RpcName, Requests, Responses } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
 import type { Priority, ReadFrom } from '../arguments.js'
-import { Backoff } from '../flow/backoff.js'
-import type { BackoffKind } from '../flow/backoff.js'
+import { Backoff, type BackoffKind } from '../flow/backoff.js'
 import {
   AbortedError,
   ClosedError,
@@ -31,24 +36,21 @@ import {
   TooOldError,
   UndeterminedError,
   UnsupportedError,
+  type KarstError,
 } from '../errors.js'
-import type { KarstError } from '../errors.js'
 import type { QueuedCall } from '../flow/call-queue.js'
 import type { Counts } from '../counts.js'
 import { Flight, isOverload, mayWaitForLock } from '../flow/flight.js'
 import type { Lane } from '../flow/lane.js'
 import type { CallDeadlines, WaitingCall } from './call-deadlines.js'
-import { CallState } from './call-state.js'
-import type { CallKind, Wait } from './call-state.js'
+import { CallState, type CallKind, type Wait } from './call-state.js'
 import type { Lifetime } from './lifetime.js'
 import type { LocalStores } from './local-stores.js'
-import { countRequest, Rank, sameDeadlineMs, sharesDeadline } from '../progress.js'
-import type { FirstCall } from '../progress.js'
+import { countRequest, Rank, sameDeadlineMs, sharesDeadline, type FirstCall } from '../progress.js'
 import type { Refusals } from '../refusals.js'
 import type { RegionCache } from './region-cache.js'
 import type { Route } from './route.js'
-import { reactTo } from './region-errors.js'
-import type { Reaction } from './region-errors.js'
+import { reactTo, type Reaction } from './region-errors.js'
 import type { RetryPauses } from '../flow/retry-pauses.js'
 import type { Place, RouteFinder } from './route-finder.js'
 import type { StorePool, StoreRefusal } from './store-pool.js'

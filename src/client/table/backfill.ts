@@ -9,8 +9,7 @@ import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
 import { Transaction } from '../txn/transaction.js'
 import type { Batch, Batches } from './batches.js'
-import { IndexBuildError, valuesText } from './errors.js'
-import type { Duplicate } from './errors.js'
+import { IndexBuildError, valuesText, type Duplicate } from './errors.js'
 import { isReplaceable } from './expiry.js'
 import type { KeyOrder, Layout } from './keys.js'
 import { present, RowWrites } from './row-writes.js'
@@ -118,7 +117,9 @@ async function withoutExpiredRivals(
     if (owner !== undefined) rivals.add(latin1Of(owner))
     if (rivals.size > 1) for (const key of rivals) suspects.add(key)
   }
-  const [access, writes, deleted] = [Transaction.accessOf(txn), new RowWrites(layout), new Set<string>()]
+  const access = Transaction.accessOf(txn)
+  const writes = new RowWrites(layout)
+  const deleted = new Set<string>()
   for (const key of suspects) {
     const stored = await txn.get(bytesOf(key))
     const before = stored && StoredRow.decode(stored)

@@ -2,12 +2,10 @@
  * Divides a query whose alternatives need different indexes, such as `sender = x or recipient = x`, into one query for each index.
  * A branch leaves out the rows that an earlier one returns, so their results need no search for duplicates.
  */
-import { choosePath } from './access-path.js'
-import type { AccessPath, PlannedStatement } from './access-path.js'
+import { choosePath, type AccessPath, type PlannedStatement } from './access-path.js'
 import { tableLimits } from './schema.js'
 import type { Statement } from './statement.js'
-import { callTerm, conjunctsOf, disjunctsOf, either } from './term.js'
-import type { Term } from './term.js'
+import { callTerm, conjunctsOf, disjunctsOf, either, type Term } from './term.js'
 
 /** It is true also where the condition is null. */
 const isNotTrue = (term: Term): Term => callTerm('UnaryNotInt', 'boolean', [callTerm('IntIsTrue', 'boolean', [term])])

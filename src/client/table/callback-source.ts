@@ -129,7 +129,8 @@ export class CallbackSource {
       const item = items[at]
       const isSeparator = item === undefined || separators.has(item)
       if (!isSeparator && !(at > start && endsStatement(items[at - 1]!, item))) continue
-      const [part, before] = [items.slice(start, at), items[start - 1]]
+      const part = items.slice(start, at)
+      const before = items[start - 1]
       if (item === '=>') {
         // The parameters of an inner function hide the outer names.
         ;[names, result, isBody] = [without(names, boundBy(part.at(-1))), undefined, false]

@@ -4,14 +4,19 @@ import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import type { ReadOptions } from '../raw-client.js'
 import type { Snapshot } from '../txn/snapshot.js'
 import { Transaction } from '../txn/transaction.js'
-import { optionNames } from '../warnings.js'
-import type { Warnings } from '../warnings.js'
+import { optionNames, type Warnings } from '../warnings.js'
 import { TableDroppedError } from './errors.js'
 import { catalogKey } from './keys.js'
-import { tableLimits } from './schema.js'
-import type { Column, ColumnSpec, Index, IndexDefinition, Schema, TableDefinition } from './schema.js'
-import { decodeTable, newTable, readTable, writeTable } from './stored-table.js'
-import type { StoredIndex, StoredTable } from './stored-table.js'
+import {
+  tableLimits,
+  type Column,
+  type ColumnSpec,
+  type Index,
+  type IndexDefinition,
+  type Schema,
+  type TableDefinition,
+} from './schema.js'
+import { decodeTable, newTable, readTable, writeTable, type StoredIndex, type StoredTable } from './stored-table.js'
 import { takeNewId } from './table-ids.js'
 import { bytesOf, describe, isColumnType, isRecord } from './values.js'
 
@@ -189,9 +194,11 @@ function extended(stored: StoredTable, declared: Declared, warnings: Warnings | 
   if (declared.isAlterable && !stored.isAlterable) refuse('it is not alterable')
   if (declared.expiresAt !== stored.expiresAt)
     refuse(stored.expiresAt === undefined ? 'its rows do not expire' : `it has expiresAt: '${stored.expiresAt}'`)
-  const [has, wants] = [new Map(stored.columns), new Map(declared.columns)]
+  const has = new Map(stored.columns)
+  const wants = new Map(declared.columns)
   for (const name of new Set([...has.keys(), ...wants.keys()])) {
-    const [was, is] = [has.get(name), wants.get(name)]
+    const was = has.get(name)
+    const is = wants.get(name)
     if (was === undefined || is === undefined ? !(was ?? is)!.endsWith('?') : was !== is) {
       refuse(`its column ${name} is ${was ?? 'absent'}, not ${is ?? 'absent'}`)
     }

@@ -8,8 +8,7 @@ import { Snapshot } from '../txn/snapshot.js'
 import type { Batch, Batches } from './batches.js'
 import type { NamedValues } from './errors.js'
 import { expiryOf, isDue, timeOfDay } from './expiry.js'
-import { prefixEnd, queueKey } from './keys.js'
-import type { KeyOrder, Layout } from './keys.js'
+import { prefixEnd, queueKey, type KeyOrder, type Layout } from './keys.js'
 import { claimValueOf } from './row-writes.js'
 import { tableLimits } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
@@ -157,7 +156,8 @@ export class TableChecker {
   /** Claims sort like entries, so one scan finds the entries of a batch of claims. */
   async #checkClaims(snapshot: Snapshot, order: KeyOrder, claims: Batch['rows']): Promise<void> {
     const entryPrefixOf = (claim: string): string => order.prefix + claim.slice(order.prefix.length)
-    const [start, end] = [entryPrefixOf(claims[0]!.key), prefixEnd(entryPrefixOf(claims.at(-1)!.key))]
+    const start = entryPrefixOf(claims[0]!.key)
+    const end = prefixEnd(entryPrefixOf(claims.at(-1)!.key))
     const counts = new Map(claims.map(({ key }) => [key, 0]))
     const entries = snapshot.scan(
       { start: bytesOf(start), end: bytesOf(end) },

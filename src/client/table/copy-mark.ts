@@ -12,8 +12,7 @@ import { toTxnKey } from '../txn/keys.js'
 import type { SnapshotReads } from '../txn/snapshot-reads.js'
 import { Transaction } from '../txn/transaction.js'
 import { catalogKey } from './keys.js'
-import { decodeTable, readTable, writeTable } from './stored-table.js'
-import type { StoredTable } from './stored-table.js'
+import { decodeTable, readTable, writeTable, type StoredTable } from './stored-table.js'
 import { bytesOf } from './values.js'
 
 type Mark = NonNullable<StoredTable['copiedTo']>[number]

@@ -17,8 +17,7 @@ import { columnsOf } from './catalog.js'
 import { clearMarks, setMark } from './copy-mark.js'
 import { TableDroppedError, valuesText } from './errors.js'
 import { expiryOf, isDue, timeOfDay } from './expiry.js'
-import { copyKey } from './keys.js'
-import type { Layout } from './keys.js'
+import { copyKey, type Layout } from './keys.js'
 import { probeAgeMsMax } from './presence.js'
 import { RowWrites } from './row-writes.js'
 import type { Column } from './schema.js'
@@ -169,7 +168,8 @@ export class TableCopy {
 
   async #advance(txn: Transaction): Promise<Progress> {
     const access = Transaction.accessOf(txn)
-    const [source, target] = [await this.from.forReads(access), await this.to.forWrites(txn)]
+    const source = await this.from.forReads(access)
+    const target = await this.to.forWrites(txn)
     const before = await this.#progress(txn)
     if (before !== undefined && before.next === undefined) return before
     if (before === undefined && (await this.batches.read(txn, target.rows.prefix)).rows.length > 0)
@@ -187,7 +187,8 @@ export class TableCopy {
 
   /** Converts a row of the source. @returns undefined if it has expired by the target's definition, so that it may be deleted any time */
   #liveRow(value: Uint8Array, timeMs: number): StoredRow | undefined {
-    const [given, row] = [StoredRow.decode(value), new StoredRow()]
+    const given = StoredRow.decode(value)
+    const row = new StoredRow()
     for (const [from, to] of this.#pairs) row.set(to, given.get(from))
     return isDue(expiryOf(this.to.opened, row), timeMs) ? undefined : row
   }
@@ -195,7 +196,8 @@ export class TableCopy {
   /** Walks both tables in step. They have the same primary key, so their row keys differ only in the prefix. */
   async #compare(): Promise<void> {
     const { batches } = this
-    const [source, target] = [this.from.opened, this.to.opened]
+    const source = this.from.opened
+    const target = this.to.opened
     const suffixOf = (key: string): string => key.slice(source.rows.prefix.length)
     for (let [from, done] = ['', 0]; ;) {
       const snapshot = batches.client.snapshot()
@@ -215,7 +217,8 @@ export class TableCopy {
         target.expiresAt === undefined || !isDue(expiryOf(target, StoredRow.decode(value)), wallTimeMs)
       const found = right.rows.filter(isRead).filter(isLive)
       for (let at = 0; at < Math.max(wanted.length, found.length); at++) {
-        const [one, other] = [wanted[at], found[at]]
+        const one = wanted[at]
+        const other = found[at]
         if (one === undefined || other === undefined || !equalBytes(one.value, other.value))
           throw this.#difference([one, other].flatMap(row => (row === undefined ? [] : suffixOf(row.key))).sort()[0]!)
       }

@@ -2,8 +2,7 @@
 import { shareClasses } from '../copies.js'
 import { InvalidArgumentError, KarstError } from '../errors.js'
 import { RetryableTxnError } from '../txn/errors.js'
-import { describe } from './values.js'
-import type { Value } from './values.js'
+import { describe, type Value } from './values.js'
 
 /** The values of some columns of a row, by name. */
 export type NamedValues = Readonly<Record<string, Value>>

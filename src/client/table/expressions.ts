@@ -14,10 +14,9 @@ import {
   literal,
   typedCall,
   unified,
+  type Term,
 } from './term.js'
-import type { Term } from './term.js'
-import { describe, toCell } from './values.js'
-import type { ColumnType } from './values.js'
+import { describe, toCell, type ColumnType } from './values.js'
 
 /** A value, or another expression of the same type. */
 export type Operand<T> = NonNullable<T> | Expr<T | null>

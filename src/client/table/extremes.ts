@@ -1,6 +1,5 @@
 /** Finds `min` and `max` of a column as the first row in its order, if the primary key or an index delivers that order. */
-import { choosePath } from './access-path.js'
-import type { PlannedStatement } from './access-path.js'
+import { choosePath, type PlannedStatement } from './access-path.js'
 import type { Statement } from './statement.js'
 import { columnsIn, isNotNullTerm } from './term.js'
 

@@ -38,7 +38,8 @@ export async function* fanOut<Part, T>(
 ): AsyncGenerator<T, void> {
   const lanes: Lane<T>[] = []
   let wake = (): void => undefined
-  let [width, hasMore] = [startsSmall ? 1 : concurrency, true]
+  let width = startsSmall ? 1 : concurrency
+  let hasMore = true
   try {
     while (hasMore || lanes.length > 0) {
       const lane = keepsOrder ? lanes[0] : lanes.find(({ step }) => step !== undefined)

@@ -8,8 +8,7 @@
  * listed too, which takes one request for each region that has any, instead of a status check for each holder.
  */
 import { compareBytes, textKey } from '../../common/encoding/bytes.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { afterKey, containsKey, earlierEnd } from '../../common/keys/key-range.js'
+import { type KeyRange, afterKey, containsKey, earlierEnd } from '../../common/keys/key-range.js'
 import type { Ts } from '../../common/ids.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import { TimeoutError } from '../errors.js'
@@ -81,7 +80,8 @@ export class HeldRows {
 
   /** The span of the region's primary keys that are still to be listed. That of `wanted` is one of them. */
   #primariesIn(region: KeyRange, wanted: Holder): KeyRange {
-    let [first, last] = [wanted.primary, wanted.primary]
+    let first = wanted.primary
+    let last = wanted.primary
     for (const { startTs, primary } of this.#holders.values()) {
       if (this.living.has(startTs)) continue
       const key = engineKeyOf(primary)

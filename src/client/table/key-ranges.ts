@@ -5,13 +5,19 @@
  * alternative then extends a key prefix column by column, for as long as it has single values, and its first interval ends the range.
  * Both steps can grow exponentially. At their limits they leave conditions out, which only widens the ranges.
  */
-import { prefixEnd } from './keys.js'
-import type { KeyOrder, TextRange } from './keys.js'
+import { prefixEnd, type KeyOrder, type TextRange } from './keys.js'
 import type { Predicate } from './predicate.js'
-import { tableLimits } from './schema.js'
-import type { Column } from './schema.js'
-import { intersection, isNearlyAll, isPoint, union, withEndsApart } from './value-sets.js'
-import type { Cut, Interval, ValueSet } from './value-sets.js'
+import { tableLimits, type Column } from './schema.js'
+import {
+  intersection,
+  isNearlyAll,
+  isPoint,
+  union,
+  withEndsApart,
+  type Cut,
+  type Interval,
+  type ValueSet,
+} from './value-sets.js'
 
 /** How many intervals may be combined to find the alternatives for one key. It grows only as fast as the query does. */
 const stepsFor = (predicate: Predicate): number => Math.min(200_000, 4_000 + 32 * sizeOf(predicate))
@@ -146,7 +152,9 @@ export function keyRangesOf(predicate: Predicate, order: KeyOrder): KeyRanges {
   const ranges: TextRange[] = []
   const prefixes = [[order.prefix]]
   let open: OpenPrefix[] = alternatives.map(alternative => ({ prefix: order.prefix, alternative }))
-  let [depth, valuedColumns, narrowing] = [0, 0, Infinity]
+  let depth = 0
+  let valuedColumns = 0
+  let narrowing = Infinity
   const addRange = (start: string, end: string, bounds: number): void => {
     ranges.push({ start, end })
     narrowing = Math.min(narrowing, 4 * depth + bounds)

@@ -12,8 +12,7 @@ import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import { expiryQueuePrefix } from '../../meta/expiry-queue.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { Column, Index, Schema } from './schema.js'
-import { bytesOf, latin1Of, narrowed } from './values.js'
-import type { Cell } from './values.js'
+import { bytesOf, latin1Of, narrowed, type Cell } from './values.js'
 
 /** The table id of the catalog: above the ids that TiDB assigns. */
 export const catalogId = 2 ** 50
@@ -60,7 +59,8 @@ function readOrderedInteger(encoded: string): Cell {
 
 export function orderedDouble(value: number): string {
   double.setFloat64(0, value)
-  const [high, low] = [double.getInt32(0), double.getInt32(4)]
+  const high = double.getInt32(0)
+  const low = double.getInt32(4)
   return value >= 0 ? wordText(high | (1 << 31), low) : wordText(~high, ~low)
 }
 
@@ -79,7 +79,8 @@ export function datum({ type }: Column, cell: Cell): string {
 
 /** @returns the first value in a part of a key, and its encoded length */
 function readDatum(encoded: string): readonly [Cell, number] {
-  const [flag, number] = [encoded[0], encoded.slice(1, 9)]
+  const flag = encoded[0]
+  const number = encoded.slice(1, 9)
   if (flag === '\x00') return [null, 1]
   if (flag === '\x03' && number.length === 8) return [readOrderedInteger(number), 9]
   if (flag === '\x05' && number.length === 8) return [readOrderedDouble(number), 9]

@@ -21,8 +21,7 @@ import { rowsOf } from './result-chunks.js'
 import type { Locking, Statement } from './statement.js'
 import { resultPlan } from './store-plan.js'
 import { columnTerm } from './term.js'
-import { bytesOf } from './values.js'
-import type { Cell } from './values.js'
+import { bytesOf, type Cell } from './values.js'
 
 export interface ForUpdateOptions {
   /**
@@ -55,7 +54,8 @@ export interface LockingRun {
 export async function* lockedRows(given: LockingRun): AsyncGenerator<Cell[][], void> {
   const { statement, run } = given.sources
   let wanted = statement.limit
-  let [group, bytes] = [[] as Row[], 0]
+  let group = [] as Row[]
+  let bytes = 0
   let held: HeldRows | undefined
   for await (const key of candidates(given, () => held?.size ?? 0)) {
     if (held?.isStale === true) held = undefined

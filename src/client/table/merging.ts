@@ -2,8 +2,7 @@
 import { LimitExceededError } from '../errors.js'
 import type { Aggregate } from './expressions.js'
 import type { Chunk } from './result-chunks.js'
-import { compareCells, narrowed } from './values.js'
-import type { Cell, ColumnType } from './values.js'
+import { compareCells, narrowed, type Cell, type ColumnType } from './values.js'
 
 export interface SortOffset {
   readonly offset: number
@@ -51,7 +50,8 @@ export async function* mergedWith(
   const compare = comparatorOf(keys)
   let next = 0
   for await (const page of pages) {
-    const [last, from] = [page.at(-1), next]
+    const last = page.at(-1)
+    const from = next
     while (last !== undefined && next < rows.length && compare(rows[next]!, last) <= 0) next++
     yield next === from ? page : page.concat(rows.slice(from, next)).sort(compare)
   }

@@ -8,8 +8,7 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import type { QueryPlan, ResultChunk } from '../../wire/query-messages.js'
 import { RangeQueue } from '../routing/range-queue.js'
 import { fanOut } from './fan-out.js'
-import { pagesOf } from './region-pages.js'
-import type { Run } from './region-pages.js'
+import { pagesOf, type Run } from './region-pages.js'
 import type { Cell } from './values.js'
 
 /** A request costs more than a few rows, so the parts read this many further rows in total, and at least `partRowsMin` each. */

@@ -10,12 +10,10 @@ import { crc32c } from '../../wire/crc32c.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
 import { InvalidCursorError } from './errors.js'
 import { datum, readDatums } from './keys.js'
-import { tableLimits } from './schema.js'
-import type { Column } from './schema.js'
+import { tableLimits, type Column } from './schema.js'
 import type { Statement } from './statement.js'
 import type { Term } from './term.js'
-import { bytesOf, isString, toCell, toValue } from './values.js'
-import type { Cell } from './values.js'
+import { bytesOf, isString, toCell, toValue, type Cell } from './values.js'
 
 const format = 1
 const checksumBytes = 4

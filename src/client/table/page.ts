@@ -4,16 +4,22 @@ import { InvalidArgumentError } from '../errors.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
 import { optionNames } from '../warnings.js'
 import { choosePath } from './access-path.js'
-import { execute, queryFields } from './execution.js'
-import type { QueryOptions } from './execution.js'
+import { execute, queryFields, type QueryOptions } from './execution.js'
 import { Cursors, spelled } from './page-cursor.js'
-import { tableLimits } from './schema.js'
-import type { Column } from './schema.js'
+import { tableLimits, type Column } from './schema.js'
 import type { SortKey, Statement } from './statement.js'
-import { both, columnsIn, columnTerm, constantTerm, either, isNotNullTerm, isNullTerm, typedCall } from './term.js'
-import type { Term } from './term.js'
-import { describe, toCell, whole } from './values.js'
-import type { Cell, Value } from './values.js'
+import {
+  both,
+  columnsIn,
+  columnTerm,
+  constantTerm,
+  either,
+  isNotNullTerm,
+  isNullTerm,
+  typedCall,
+  type Term,
+} from './term.js'
+import { describe, toCell, whole, type Cell, type Value } from './values.js'
 
 export interface PageOptions extends QueryOptions {
   /** The `next` of the previous page. Without it, or with null, you get the first page. */

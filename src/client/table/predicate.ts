@@ -7,8 +7,7 @@
 import { limits } from '../../common/flow/limits.js'
 import type { Column } from './schema.js'
 import type { Term } from './term.js'
-import { after, before, complement, hasValue, pointOf, top, union } from './value-sets.js'
-import type { Cut, ValueSet } from './value-sets.js'
+import { after, before, complement, hasValue, pointOf, top, union, type Cut, type ValueSet } from './value-sets.js'
 import type { Cell } from './values.js'
 
 export type Predicate =

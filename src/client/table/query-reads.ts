@@ -3,8 +3,7 @@ import { textKey } from '../../common/encoding/bytes.js'
 import type { OpenScan, PlainReads } from '../txn/plain-reads.js'
 import { ReadSet } from '../txn/read-set.js'
 import { prefixEnd } from './keys.js'
-import { wireKeyOf } from './sources.js'
-import type { Sources } from './sources.js'
+import { wireKeyOf, type Sources } from './sources.js'
 import type { Statement } from './statement.js'
 import type { Cell } from './values.js'
 
@@ -53,11 +52,13 @@ export async function* recordingReads(
   const { rows: order } = statement.layout
   if (countsAll(statement)) return yield* pages
   const isPrimary = path.order === order
-  const [covered, returned] = [new ReadSet(), new ReadSet()]
+  const covered = new ReadSet()
+  const returned = new ReadSet()
   const isShown = (name: string): boolean => covered.has(name) && !returned.has(name)
   const recordRanges = (): void => {
     for (const range of isPrimary ? path.ranges : [{ start: order.prefix, end: prefixEnd(order.prefix) }]) {
-      const [start, end] = [wireKeyOf(run.keyspace, range.start), wireKeyOf(run.keyspace, range.end)]
+      const start = wireKeyOf(run.keyspace, range.start)
+      const end = wireKeyOf(run.keyspace, range.end)
       reads.onRangeRead(start, end)
       if (isPessimistic) covered.addRange(start, end)
     }

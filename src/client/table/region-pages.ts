@@ -4,8 +4,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { decodeResult, encodePlan } from '../../wire/query-codec.js'
-import { resultBytesMax } from '../../wire/query-messages.js'
-import type { QueryPlan, QueryResult, ResultChunk } from '../../wire/query-messages.js'
+import { resultBytesMax, type QueryPlan, type QueryResult, type ResultChunk } from '../../wire/query-messages.js'
 import { InvalidArgumentError, RefusedError } from '../errors.js'
 import { outcomeError } from '../raw-scan.js'
 import { RangeQueue } from '../routing/range-queue.js'
@@ -117,7 +116,8 @@ async function request(
   rows: PackedRows,
 ): Promise<{ readonly result: QueryResult; readonly resume: Uint8Array | undefined }> {
   const { reads, keyspace, skipsCache } = run
-  const [deadline, encoded] = [run.deadline(), encodePlan(plan)]
+  const deadline = run.deadline()
+  const encoded = encodePlan(plan)
   for (const backoff = reads.calls.backoff(); ;) {
     const settings = reads.reading(deadline)
     // Give an attempt more time: a busy store runs scans at a low priority, and another attempt would start from the beginning.

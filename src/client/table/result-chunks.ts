@@ -1,8 +1,6 @@
 import { readU32 } from '../../common/encoding/u32.js'
-import { nullEndBit } from '../../wire/query-messages.js'
-import type { ResultChunk, ResultColumn } from '../../wire/query-messages.js'
-import { isString, latin1Of, narrowed } from './values.js'
-import type { Cell, ColumnType } from './values.js'
+import { nullEndBit, type ResultChunk, type ResultColumn } from '../../wire/query-messages.js'
+import { isString, latin1Of, narrowed, type Cell, type ColumnType } from './values.js'
 
 /** Rows of a store's result, by column. */
 export interface Chunk {

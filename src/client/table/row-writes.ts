@@ -8,14 +8,11 @@ import { checkPut } from '../txn/entry-size.js'
 import { KeyExistsError } from '../txn/errors.js'
 import { inTxnMode, toTxnKey } from '../txn/keys.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
-import { Transaction } from '../txn/transaction.js'
-import type { LockOptions } from '../txn/transaction.js'
-import { entryOverheadBytes, txnBytesMax } from '../txn/write-buffer.js'
-import type { BlindWrite } from '../txn/write-buffer.js'
+import { Transaction, type LockOptions } from '../txn/transaction.js'
+import { entryOverheadBytes, txnBytesMax, type BlindWrite } from '../txn/write-buffer.js'
 import { atRow, valuesText } from './errors.js'
 import { expiryOf, isLive, isReplaceable } from './expiry.js'
-import { queueKey } from './keys.js'
-import type { KeyOrder, Layout } from './keys.js'
+import { queueKey, type KeyOrder, type Layout } from './keys.js'
 import { namedValues, StoredRow } from './stored-row.js'
 import { bytesOf, latin1Of } from './values.js'
 
@@ -94,7 +91,8 @@ export class RowWrites {
     else this.#write(key, after?.encode())
     if (this.layout.expiresAt !== undefined) this.#queue(key, before, after)
     for (const order of entries) {
-      const [was, is] = [before && order.keyOf(before.get), after && order.keyOf(after.get)]
+      const was = before && order.keyOf(before.get)
+      const is = after && order.keyOf(after.get)
       if (was === is) continue
       // A row from before an index may be too long to have an entry.
       if (was !== undefined && was.length <= limits.keyBytesMax) this.#remove(was, order, before!, key)
@@ -203,7 +201,8 @@ export class RowWrites {
     const values = await txn.batchGet(owners, readOptions)
     const expired = new Map<string, StoredRow>()
     for (const [at, { claim, owner }] of taken.entries()) {
-      const [key, row] = [latin1Of(owner), values[at] && StoredRow.decode(values[at])]
+      const key = latin1Of(owner)
+      const row = values[at] && StoredRow.decode(values[at])
       if (row === undefined || this.#changed.has(key) || (await isLive(layout, row, access, readOptions)))
         throw this.#duplicate(claim)
       if (!(await isReplaceable(layout, row, access, readOptions))) throw this.#duplicate(claim, clockIsBehind)

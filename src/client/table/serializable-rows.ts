@@ -6,11 +6,9 @@
  */
 import type { ReadSet } from '../txn/read-set.js'
 import { sortedPartsOf } from './access-path.js'
-import { catalogKey } from './keys.js'
-import type { TextRange } from './keys.js'
+import { catalogKey, type TextRange } from './keys.js'
 import type { Column } from './schema.js'
-import { Sources, wireKeyOf } from './sources.js'
-import type { OnLookUp } from './sources.js'
+import { Sources, wireKeyOf, type OnLookUp } from './sources.js'
 import type { Statement } from './statement.js'
 import { columnTerm } from './term.js'
 import type { Cell } from './values.js'

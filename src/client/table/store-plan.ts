@@ -3,12 +3,9 @@ import type { PlanExpression, PlanNode, PlanStep, QueryPlan, ValueType } from '.
 import type { AccessPath } from './access-path.js'
 import type { KeyOrder } from './keys.js'
 import type { Column } from './schema.js'
-import { filtersOf, termsOf } from './statement.js'
-import type { Statement } from './statement.js'
-import { columnsIn } from './term.js'
-import type { Term } from './term.js'
-import { bytesOf } from './values.js'
-import type { ColumnType } from './values.js'
+import { filtersOf, termsOf, type Statement } from './statement.js'
+import { columnsIn, type Term } from './term.js'
+import { bytesOf, type ColumnType } from './values.js'
 
 const valueTypes: Readonly<Record<ColumnType, ValueType>> = {
   integer: 'integer',

@@ -1,8 +1,7 @@
 import { InvalidArgumentError } from '../errors.js'
 import { orderedDouble, readOrderedDouble } from './keys.js'
 import type { Column } from './schema.js'
-import { isString, latin1Of, narrowed, toValue } from './values.js'
-import type { Cell, Value } from './values.js'
+import { isString, latin1Of, narrowed, toValue, type Cell, type Value } from './values.js'
 
 const version = 0x80
 const headerBytes = 6
@@ -78,7 +77,8 @@ export class StoredRow {
   }
 
   encode(): Uint8Array {
-    const [ids, values] = [this.#ids, this.#values]
+    const ids = this.#ids
+    const values = this.#values
     const data = values.join('')
     const isLarge = data.length > 0xffff || ids.at(-1)! > 0xff
     const [idBytes, endBytes] = isLarge ? [4, 4] : [1, 2]

@@ -5,8 +5,7 @@
  * any number of sweepers may run at once, and stop anywhere.
  */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { clockToleranceMs, expiryQueuePrefix } from '../../meta/expiry-queue.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { ClientParts } from '../client.js'
@@ -17,8 +16,7 @@ import { TxnClient } from '../txn-client.js'
 import { Warnings } from '../warnings.js'
 import { columnsOf, schemaOf } from './catalog.js'
 import { expiryOf } from './expiry.js'
-import { layoutOf, queueKey, rowKeyInQueue } from './keys.js'
-import type { Layout } from './keys.js'
+import { layoutOf, queueKey, rowKeyInQueue, type Layout } from './keys.js'
 import { RowWrites } from './row-writes.js'
 import { StoredRow } from './stored-row.js'
 import { readTable } from './stored-table.js'
@@ -163,7 +161,8 @@ async function deleteBatch(client: TxnClient, pass: Pass, onBacklog: () => void)
   const { beganTs } = await calls.history(access.keyspace, access.deadline({}))
   // PD's clock may be ahead of the other hosts' by the tolerance.
   const lastMs = Math.min(wallTimeMs, calls.env.clock.wallMs()) - clockToleranceMs
-  const [first, end] = [queueKey(firstSweptMs(beganTs, { ts, wallTimeMs }), '')!, queueKey(lastMs, '')!]
+  const first = queueKey(firstSweptMs(beganTs, { ts, wallTimeMs }), '')!
+  const end = queueKey(lastMs, '')!
   const start = pass.from > first ? pass.from : first
   if (start >= end) return 0
   const { batchRows } = pass

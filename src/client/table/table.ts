@@ -5,23 +5,24 @@ import { inCaller } from '../caller-stack.js'
 import { KarstClient } from '../client.js'
 import { foreignFunction, shareFunction } from '../copies.js'
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
-import { readFields } from '../raw-client.js'
-import type { ReadOptions } from '../raw-client.js'
+import { readFields, type ReadOptions } from '../raw-client.js'
 import { hasSurplus, limitArguments } from '../surplus-arguments.js'
 import { toTxnKey } from '../txn/keys.js'
 import { Snapshot } from '../txn/snapshot.js'
 import type { ReadAccess } from '../txn/snapshot-reads.js'
-import { Transaction } from '../txn/transaction.js'
-import type { LockOptions } from '../txn/transaction.js'
-import { lockFields, transactFields, txnReadFields } from '../txn/txn-options.js'
-import type { TransactOptions, TxnReadOptions } from '../txn/txn-options.js'
+import { Transaction, type LockOptions } from '../txn/transaction.js'
+import {
+  lockFields,
+  transactFields,
+  txnReadFields,
+  type TransactOptions,
+  type TxnReadOptions,
+} from '../txn/txn-options.js'
 import type { Watch } from '../txn/watch.js'
 import { isPlainObject, tagOf } from '../values/json-text.js'
-import { optionNames, writeOptionNames } from '../warnings.js'
-import type { Warnings } from '../warnings.js'
+import { optionNames, writeOptionNames, type Warnings } from '../warnings.js'
 import { addIndex, dropIndex } from './alter.js'
-import { Batches } from './batches.js'
-import type { BatchOptions } from './batches.js'
+import { Batches, type BatchOptions } from './batches.js'
 import { BuiltConditions } from './built-conditions.js'
 import {
   checkDefinition,
@@ -32,25 +33,18 @@ import {
   register,
   storedDefinitions,
 } from './catalog.js'
-import { TableChecker } from './check.js'
-import type { TableCheck } from './check.js'
-import { ClaimReads, sharingRowsMax } from './claim-reads.js'
-import type { ClaimedKey } from './claim-reads.js'
-import { TableCopy } from './copy.js'
-import type { CopyOptions } from './copy.js'
+import { TableChecker, type TableCheck } from './check.js'
+import { ClaimReads, sharingRowsMax, type ClaimedKey } from './claim-reads.js'
+import { TableCopy, type CopyOptions } from './copy.js'
 import { atRow, valuesText } from './errors.js'
-import { isLive, wantsExpired } from './expiry.js'
-import type { ExpiredOption } from './expiry.js'
+import { isLive, wantsExpired, type ExpiredOption } from './expiry.js'
 import type { Layout } from './keys.js'
 import { Query } from './query.js'
-import { watchRows } from './row-watch.js'
-import type { TableChange, TableWatchOptions } from './row-watch.js'
-import { RowWrites } from './row-writes.js'
-import type { RowChange } from './row-writes.js'
+import { watchRows, type TableChange, type TableWatchOptions } from './row-watch.js'
+import { RowWrites, type RowChange } from './row-writes.js'
 import type { Column, ColumnSpecs, IndexDefinition, NewRow, RowOf, TableDefinition } from './schema.js'
 import { namedValues, StoredRow } from './stored-row.js'
-import { bytesOf, describe, isRecord, toCell } from './values.js'
-import type { Cell, Value } from './values.js'
+import { bytesOf, describe, isRecord, toCell, type Cell, type Value } from './values.js'
 import { TableVersions } from './versions.js'
 
 export interface RowReadOptions extends TxnReadOptions, ExpiredOption {}
@@ -217,7 +211,8 @@ export class Table<Row, Key extends keyof Row> {
     txn: Transaction,
     rows: readonly Row[],
   ): Promise<void> {
-    const [access, versions] = [table.#writable(txn), table.#versions]
+    const access = table.#writable(txn)
+    const versions = table.#versions
     versions.expectWrite(txn)
     // With a snapshot, the commit conflicts with a destruction of the table after its check.
     await access.reads({})
@@ -295,7 +290,8 @@ export class Table<Row, Key extends keyof Row> {
 
   /** @returns undefined if no row has this primary key */
   async get(source: Transaction | Snapshot, key: Pick<Row, Key>, options?: RowReadOptions): Promise<Row | undefined> {
-    const [access, given] = [this.#accessOf(source), this.#warningsOf(source).knownOptions(names.get, options)]
+    const access = this.#accessOf(source)
+    const given = this.#warningsOf(source).knownOptions(names.get, options)
     checkOptions(given)
     const { withExpired: _, ...known } = given ?? {}
     const isAnyRow = wantsExpired(given) || this.#layout.expiresAt === undefined
@@ -326,7 +322,8 @@ export class Table<Row, Key extends keyof Row> {
   /** Like `get`, and protects the row from other writers as `Transaction.getForUpdate` does. */
   getForUpdate(txn: Transaction, key: Pick<Row, Key>, options?: LockOptions): Promise<Row | undefined> {
     return tracked(txn, async () => {
-      const [access, known] = [this.#writable(txn), this.#warningsOf(txn).knownOptions(names.getForUpdate, options)]
+      const access = this.#writable(txn)
+      const known = this.#warningsOf(txn).knownOptions(names.getForUpdate, options)
       const stored = await this.#lockLive(txn, access, this.#keyOf(key), known)
       if (this.#versions.mayHaveChanged) await this.#versions.forReads(access, known)
       return stored && this.#rowOf(StoredRow.decode(stored))
@@ -359,7 +356,8 @@ export class Table<Row, Key extends keyof Row> {
       .filter(({ name }) => ownValue(values, name) !== undefined)
       .map(column => [column, this.#cellOf(column, values)] as const)
     const change = await this.#change(txn, key, options, stored => {
-      const [before, after] = [StoredRow.decode(stored), StoredRow.decode(stored)]
+      const before = StoredRow.decode(stored)
+      const after = StoredRow.decode(stored)
       for (const [column, cell] of cells) {
         if (this.#layout.primaryKey.includes(column) && cell !== before.get(column)) {
           throw new InvalidArgumentError(
@@ -466,7 +464,8 @@ export class Table<Row, Key extends keyof Row> {
     options: LockOptions | undefined,
     changeOf: (stored: Uint8Array) => RowChange,
   ): Promise<RowChange | undefined> {
-    const [access, rowKey] = [this.#writable(txn), this.#keyOf(key)]
+    const access = this.#writable(txn)
+    const rowKey = this.#keyOf(key)
     this.#versions.expectWrite(txn, options)
     return inTurn(txn, async () => {
       // This read is not the program's, whose changes may come from an earlier one without a lock.

@@ -1,9 +1,7 @@
 /** The untyped form of expressions. Calls name the stores' functions. */
 import { InvalidArgumentError, LimitExceededError } from '../errors.js'
-import { tableLimits } from './schema.js'
-import type { Column } from './schema.js'
-import { isString, toCell } from './values.js'
-import type { Cell, ColumnType } from './values.js'
+import { tableLimits, type Column } from './schema.js'
+import { isString, toCell, type Cell, type ColumnType } from './values.js'
 
 interface Typed {
   readonly type: ColumnType

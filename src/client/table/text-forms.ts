@@ -6,8 +6,7 @@
  */
 import { fromHex } from '../../common/encoding/bytes.js'
 import { InvalidArgumentError } from '../errors.js'
-import { describe, isRecord } from './values.js'
-import type { ColumnType, JsonData, Value } from './values.js'
+import { describe, isRecord, type ColumnType, type JsonData, type Value } from './values.js'
 
 export interface TextOptions {
   /** Take the nearest double for a number with too many digits, and drop the digits of a timestamp beyond the millisecond. */
@@ -206,7 +205,10 @@ function parseTimestamp(text: string, { allowsRounding = false, localTime }: Tex
   const parts = timestampPattern.exec(text)
   if (parts === null) throw new TextFormError(`${describe(text)} is not a timestamp: write it as 2026-01-31T14:30:00Z`)
   const field = (group: number): number => Number(parts[group] ?? 0)
-  const [month, hour, minute, second] = [field(2) - 1, field(4), field(5), field(6)]
+  const month = field(2) - 1
+  const hour = field(4)
+  const minute = field(5)
+  const second = field(6)
   const { 7: fraction = '', 8: offset, 9: era } = parts
   const year = era === undefined ? field(1) : 1 - field(1)
   // Date.UTC reads the years 0 to 99 as 1900 to 1999, and a local time may lie beyond its range. So compute in the years from 2000 on.

@@ -5,16 +5,13 @@
 import { limits } from '../../common/flow/limits.js'
 import { pageRange } from '../txn/snapshot-reads.js'
 import { prefixEnd } from './keys.js'
-import { isExact, matches, predicateOf } from './predicate.js'
-import type { Predicate } from './predicate.js'
+import { isExact, matches, predicateOf, type Predicate } from './predicate.js'
 import type { Column } from './schema.js'
-import { wireKeyOf } from './sources.js'
-import type { Sources } from './sources.js'
+import { wireKeyOf, type Sources } from './sources.js'
 import { filtersOf } from './statement.js'
 import { StoredRow } from './stored-row.js'
 import type { Term } from './term.js'
-import { latin1Of } from './values.js'
-import type { Cell } from './values.js'
+import { latin1Of, type Cell } from './values.js'
 
 type CellOf = (column: Column) => Cell
 

@@ -1,6 +1,5 @@
 /** Sets of a column's values, as intervals in the order of keys, in which null is smallest. */
-import { compareCells } from './values.js'
-import type { Cell } from './values.js'
+import { compareCells, type Cell } from './values.js'
 
 /** The place just before or just after a value. Without a value, the place after all of them. */
 export interface Cut {

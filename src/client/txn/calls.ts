@@ -1,17 +1,14 @@
 import type { Env } from '../../common/env.js'
-import { tsLogicalBits } from '../../common/ids.js'
-import type { StoreId, Ts } from '../../common/ids.js'
+import { tsLogicalBits, type StoreId, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { PdUnavailableError } from '../../pd/api.js'
-import type { PdClient, WallSample } from '../../pd/api.js'
+import { PdUnavailableError, type PdClient, type WallSample } from '../../pd/api.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { GcStatus, RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'
 import type { Priority } from '../arguments.js'
 import { Backoff } from '../flow/backoff.js'
-import { Batch } from '../batch.js'
-import type { BatchShape } from '../batch.js'
+import { Batch, type BatchShape } from '../batch.js'
 import {
   AbortedError,
   givenMsOf,
@@ -24,11 +21,9 @@ import {
 } from '../errors.js'
 import type { Progress } from '../progress.js'
 import { outcomeError } from '../raw-scan.js'
-import { pdDenial } from '../routing/region-call.js'
-import type { Build, CallKind, CallSettings, ReadSource } from '../routing/region-call.js'
+import { pdDenial, type Build, type CallKind, type CallSettings, type ReadSource } from '../routing/region-call.js'
 import { ResponseTime } from '../flow/response-time.js'
-import { HistoryCache } from '../history.js'
-import type { History } from '../history.js'
+import { HistoryCache, type History } from '../history.js'
 import type { Router } from '../routing/router.js'
 import { tracePromise } from '../tracing.js'
 import { ScanHolds } from './scan-holds.js'
@@ -132,7 +127,8 @@ export class TxnCalls {
 
   /** Whether letting this store obtain a timestamp saves enough time, compared with the client's own round trip to PD. */
   isShortcut(storeId: StoreId): boolean {
-    const [ownMs, storeMs] = [this.#parts.pd.path?.roundTripMs ?? 0, this.router.pool.pdRoundTripMs(storeId)]
+    const ownMs = this.#parts.pd.path?.roundTripMs ?? 0
+    const storeMs = this.router.pool.pdRoundTripMs(storeId)
     return this.#parts.prefersStoreTimestamps === true
       ? storeMs < Infinity
       : ownMs - storeMs >= Math.max(savingMsMin, ownMs / 4)

@@ -6,8 +6,7 @@ import type { CarriedReads, ReadRegion } from '../../wire/txn-messages.js'
 import { RangeQueue } from '../routing/range-queue.js'
 import type { Route } from '../routing/route.js'
 import type { Router } from '../routing/router.js'
-import { engineRangeOf, partRangesMax } from './read-check.js'
-import type { ReadsToCheck } from './read-check.js'
+import { engineRangeOf, partRangesMax, type ReadsToCheck } from './read-check.js'
 
 /** What a prewrite may carry. The leader holds the latches of the written keys while it checks. */
 const carriedMax = { keys: 1_024, ranges: partRangesMax, bytes: 64 << 10 }

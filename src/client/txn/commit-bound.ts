@@ -1,6 +1,5 @@
 /** Keeps a serializable transaction from committing after a row that it has read has expired (docs/design/expiry.md). */
-import { composeTs, physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../../common/ids.js'
 import { ExpiredReadError } from './errors.js'
 import type { ReadSet } from './read-set.js'
 import type { Timestamps } from './timestamps.js'

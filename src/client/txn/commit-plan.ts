@@ -13,15 +13,13 @@ import type { CommitPlan } from './committer.js'
 import { KeyExistsError, userKey } from './errors.js'
 import type { PlainReads } from './plain-reads.js'
 import type { PrimaryLock } from './primary-lock.js'
-import { readCheck } from './read-check.js'
-import type { ReadsToCheck } from './read-check.js'
+import { readCheck, type ReadsToCheck } from './read-check.js'
 import type { ReadSet } from './read-set.js'
 import type { TxnContext } from './snapshot.js'
 import type { CommitCheck } from './snapshot-reads.js'
 import type { Timestamps } from './timestamps.js'
 import type { TxnOptions } from './txn-options.js'
-import { mutationOf, requiresAbsence } from './write-buffer.js'
-import type { Mutation, WriteBuffer } from './write-buffer.js'
+import { mutationOf, requiresAbsence, type Mutation, type WriteBuffer } from './write-buffer.js'
 
 export interface Committing {
   readonly startTs: Ts

@@ -1,6 +1,5 @@
 import { equalBytes } from '../../common/encoding/bytes.js'
-import { ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { ts, type Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { regionContains } from '../../common/cluster/region.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
@@ -17,8 +16,7 @@ import { checkLockedPut } from './entry-size.js'
 import { CommitUndeterminedError, isBulkWriteConflict, lockOf, txnErrorOf, TxnLostError, userKey } from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
 import { ttlFrom } from './keeper.js'
-import { hasExpired } from './lock-resolver.js'
-import type { LockResolver } from './lock-resolver.js'
+import { hasExpired, type LockResolver } from './lock-resolver.js'
 import type { Mutation } from './write-buffer.js'
 
 export interface CommitPlan {

@@ -12,10 +12,17 @@ import type { Build } from '../routing/region-call.js'
 import type { Route } from '../routing/route.js'
 import type { Place } from '../routing/route-finder.js'
 import type { Deadline, TxnCalls } from './calls.js'
-import { valueOnly } from './get-options.js'
-import type { Found } from './get-options.js'
-import { foundIn, pageOf, placeOf, scanRequest, valuesIn } from './snapshot-reads.js'
-import type { PageRange, Reads, SnapshotReads } from './snapshot-reads.js'
+import { valueOnly, type Found } from './get-options.js'
+import {
+  foundIn,
+  pageOf,
+  placeOf,
+  scanRequest,
+  valuesIn,
+  type PageRange,
+  type Reads,
+  type SnapshotReads,
+} from './snapshot-reads.js'
 
 /** A snapshot or transaction that has no timestamp yet. */
 export interface Unstarted {

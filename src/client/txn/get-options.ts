@@ -1,8 +1,6 @@
 import { InvalidArgumentError } from '../errors.js'
-import { wantsExplanation } from '../explain.js'
-import type { Explained } from '../explain.js'
-import { decodeField } from '../typed/typed-values.js'
-import type { Decode } from '../typed/typed-values.js'
+import { wantsExplanation, type Explained } from '../explain.js'
+import { decodeField, type Decode } from '../typed/typed-values.js'
 
 export interface CommitTsOption {
   /** Return the result together with a commit timestamp. */

@@ -1,6 +1,5 @@
 import { rawMode } from '../../rawkv/codec.js'
-import { toWireKey, toWireRange } from '../arguments.js'
-import type { Bytes, KeyRangeInput } from '../arguments.js'
+import { toWireKey, toWireRange, type Bytes, type KeyRangeInput } from '../arguments.js'
 
 /** Transactional keys begin with `x`, and raw keys with `r`, so the two never collide within a keyspace. */
 const txnMode = 0x78

@@ -6,42 +6,58 @@ import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Responses } from '../../wire/messages.js'
-import { checkList, toBytes } from '../arguments.js'
-import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
+import {
+  checkList,
+  toBytes,
+  type Bytes,
+  type KeyRangeInput,
+  type TxnKey,
+  type TxnKeyInput,
+  type UntypedKey,
+} from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { ClosedError, KarstError } from '../errors.js'
 import { checkFenceAt } from './fence-check.js'
-import { servicesFor } from '../fencing/fence.js'
-import type { FenceOption } from '../fencing/fence.js'
+import { servicesFor, type FenceOption } from '../fencing/fence.js'
 import type { ReadOptions } from '../raw-client.js'
 import { outcomeError } from '../raw-scan.js'
 import type { OnTxnEnd } from '../tracing.js'
 import { batchDecoderOf, decoderOf, encodeValue, noValue } from '../typed/typed-values.js'
-import { familyOfRange } from '../values/value-keys.js'
-import type { Input, Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../values/value-keys.js'
+import {
+  familyOfRange,
+  type Input,
+  type Plain,
+  type SomeTyped,
+  type ValueKey,
+  type ValueRange,
+  type ValuesOf,
+} from '../values/value-keys.js'
 import { Activity } from './activity.js'
 import type { Deadline } from './calls.js'
 import { mayBeDestroyed, tracesAt } from './commit-records.js'
 import { checkLockedPut } from './entry-size.js'
-import { CommitUndeterminedError, lockOf, TxnEndedError, TxnLostError, txnErrorOf, userKey } from './errors.js'
-import type { TxnEnd } from './errors.js'
+import {
+  CommitUndeterminedError,
+  lockOf,
+  TxnEndedError,
+  TxnLostError,
+  txnErrorOf,
+  userKey,
+  type TxnEnd,
+} from './errors.js'
 import { HotKeys, queueMsWithin } from './hot-keys.js'
-import { ttlFrom } from './keeper.js'
-import type { LockAttempts, LockHolder, LockUser } from './keeper.js'
+import { ttlFrom, type LockAttempts, type LockHolder, type LockUser } from './keeper.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
 import { ReadSet } from './read-set.js'
-import { toScanSettings, TxnScan } from './scan.js'
-import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
+import { toScanSettings, TxnScan, type TxnScanOptions, type ValueScan, type WithValues } from './scan.js'
 import type { ScanHold } from './scan-holds.js'
 import { deadlineOf, pageDeadlines } from './snapshot.js'
 import { pageRange, SnapshotReads } from './snapshot-reads.js'
 import type { TxnServices } from './transaction.js'
-import { txnNames } from './txn-options.js'
-import type { TxnReadOptions } from './txn-options.js'
-import { valueOf, WriteBuffer } from './write-buffer.js'
-import type { Entry, Mutation } from './write-buffer.js'
+import { txnNames, type TxnReadOptions } from './txn-options.js'
+import { valueOf, WriteBuffer, type Entry, type Mutation } from './write-buffer.js'
 
 export interface LargeTxnOptions extends ReadOptions, FenceOption {
   /** How long its locks remain if this process dies. Default 20 s, minimum 1 s. */
@@ -548,7 +564,8 @@ export class LargeTransaction {
     const { calls, background, keeper } = this.#services
     if (this.#kept !== undefined) keeper.leave(this.#kept)
     if (this.#generation === 0n) return
-    const [startTs, primary] = [this.#startTs!, this.#primary!]
+    const startTs = this.#startTs!
+    const primary = this.#primary!
     await background.run(async () => {
       const rollBack = (all: readonly Uint8Array[]): Promise<void> =>
         calls.each('KvBatchRollback', all, (context, keys) => ({ context, startTs, keys }), calls.deadline(flushMs))

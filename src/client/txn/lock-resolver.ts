@@ -1,6 +1,5 @@
 import { textKey } from '../../common/encoding/bytes.js'
-import { tsLogicalBits } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { tsLogicalBits, type Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { Backoff } from '../flow/backoff.js'

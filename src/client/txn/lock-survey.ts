@@ -3,8 +3,7 @@ import type { Env } from '../../common/env.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { knob, knobValue } from '../../common/knobs.js'
-import { CoverDigests, keysOf, rangesOf } from '../../meta/cover-digest.js'
-import type { Sha256 } from '../../meta/cover-digest.js'
+import { CoverDigests, keysOf, rangesOf, type Sha256 } from '../../meta/cover-digest.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
 /** The regions whose ranges are requested and sorted in one go. */
@@ -54,7 +53,8 @@ export class LockSurvey {
     await this.#ask({ maxTs: this.#maxTs, spans: keysOf(parts), wantsDigests: true }, response => {
       if (response.digests !== undefined) digests.merge(response.digests)
     })
-    const [covered, regionsMax] = [digests.covered(), knobValue(listedRegionsMax, this.#ports.env.knobs)]
+    const covered = digests.covered()
+    const regionsMax = knobValue(listedRegionsMax, this.#ports.env.knobs)
     const batches: KeyPart[][] = []
     let regions = Infinity
     for (const part of parts.filter((_part, at) => !covered[at])) {

@@ -38,7 +38,8 @@ function merge(newer: Run, older: Run): Run {
 
 /** The index of the first write at or after `key`. */
 function lowerBound(run: Run, key: Uint8Array): number {
-  let [low, high] = [0, run.length]
+  let low = 0
+  let high = run.length
   while (low < high) {
     const middle = (low + high) >>> 1
     if (compareBytes(run[middle]!.key, key) < 0) low = middle + 1
@@ -64,7 +65,8 @@ export function* writesIn(
 ): Generator<OwnWrite, undefined, undefined> {
   const step = isReverse ? -1 : 1
   const cursors = runs.map(run => {
-    const [low, high] = [lowerBound(run, start), lowerBound(run, end)]
+    const low = lowerBound(run, start)
+    const high = lowerBound(run, end)
     return { run, at: isReverse ? high - 1 : low, left: high - low }
   })
   for (;;) {

@@ -121,7 +121,8 @@ export class PlainReads {
   /** Records a scan. */
   async *scanning(pages: AsyncIterable<Row[]>, scan: OwnScan, open: OpenScan): AsyncGenerator<Row[], void, undefined> {
     const prefix = textKey(scan.start.subarray(0, wirePrefixBytes))
-    const [start, end] = [textKey(scan.start), textKey(scan.end)]
+    const start = textKey(scan.start)
+    const end = textKey(scan.end)
     const isBeyond = (name: string, row: string): boolean => (scan.isReverse ? name < row : name > row)
     /** The keys of the range after one row, up to and including another. Undefined stands for an end of the range. */
     const between =

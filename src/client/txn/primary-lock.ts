@@ -1,6 +1,5 @@
 import type { Ts } from '../../common/ids.js'
-import { committing } from './keeper.js'
-import type { Keeper, LockAttempts, LockHolder, LockUser } from './keeper.js'
+import { committing, type Keeper, type LockAttempts, type LockHolder, type LockUser } from './keeper.js'
 import type { TxnOptions } from './txn-options.js'
 
 /**

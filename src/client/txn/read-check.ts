@@ -1,8 +1,7 @@
 /** The check of a serializable transaction, between its prewrites and its commit. docs/design/serializable.md explains why it suffices. */
 import type { Ts } from '../../common/ids.js'
 import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
-import { containsKey } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { containsKey, type KeyRange } from '../../common/keys/key-range.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import type { Backoff } from '../flow/backoff.js'

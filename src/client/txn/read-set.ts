@@ -95,7 +95,8 @@ export class ReadSet {
 
   /** Records the range that each page covers. It ends at the page's last row, or at the limit's, until the scan is exhausted. */
   async *scanning(pages: AsyncIterable<Row[]>, scan: OwnScan): AsyncGenerator<Row[], void, undefined> {
-    const [start, end] = [textKey(scan.start), textKey(scan.end)]
+    const start = textKey(scan.start)
+    const end = textKey(scan.end)
     let left = scan.limit
     for await (const rows of pages) {
       const last = start.slice(0, wirePrefixBytes) + textKey(rows[Math.min(left, rows.length) - 1]!.key)

@@ -1,7 +1,6 @@
 /** Keeps GC from collecting the snapshot of a scan or query that is still being read. */
 import type { Env, Timer } from '../../common/env.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { tenantLimits } from '../../common/tenant.js'
 import type { WatchBarrier } from './watch-barrier.js'
 

@@ -29,7 +29,8 @@ export class ScanStarts {
 
   /** @returns the scan without the keys that are known to hold no row, and a callback for its first row */
   narrow(scan: OwnScan): { readonly scan: OwnScan; readonly onFirstRow: (row: Row) => void } {
-    const [name, rowsAdded] = [nameOf(scan), this.#rowsAdded]
+    const name = nameOf(scan)
+    const rowsAdded = this.#rowsAdded
     const gap = this.#gaps.get(name)
     const onFirstRow = (row: Row): void => {
       if (rowsAdded !== this.#rowsAdded) return

@@ -1,33 +1,43 @@
 import type { Ts } from '../../common/ids.js'
 import type { Labels } from '../../meta/labels.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { checkList, checkOptions, checkSignal, toTimeoutMs } from '../arguments.js'
-import type { KeyRangeInput, Priority, ReadFrom, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
+import {
+  checkList,
+  checkOptions,
+  checkSignal,
+  toTimeoutMs,
+  type KeyRangeInput,
+  type Priority,
+  type ReadFrom,
+  type TxnKey,
+  type TxnKeyInput,
+  type UntypedKey,
+} from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
 import { ClosedError } from '../errors.js'
 import type { Explained, ExplainOption } from '../explain.js'
-import { newProgress } from '../progress.js'
-import type { Progress } from '../progress.js'
+import { newProgress, type Progress } from '../progress.js'
 import type { ReadOptions } from '../raw-client.js'
 import { batchDecoderOf, decoderOf } from '../typed/typed-values.js'
-import { familyOfRange } from '../values/value-keys.js'
-import type { Plain, SomeTyped, ValueKey, ValueRange, ValuesOf } from '../values/value-keys.js'
+import {
+  familyOfRange,
+  type Plain,
+  type SomeTyped,
+  type ValueKey,
+  type ValueRange,
+  type ValuesOf,
+} from '../values/value-keys.js'
 import type { Warnings } from '../warnings.js'
 import type { Deadline, TxnCalls } from './calls.js'
 import { FirstRead } from './first-read.js'
-import { extrasOf, resultOf } from './get-options.js'
-import type { CommitTsOption, Versioned } from './get-options.js'
+import { extrasOf, resultOf, type CommitTsOption, type Versioned } from './get-options.js'
 import { toTxnKey, toTxnRange } from './keys.js'
 import type { LockResolver } from './lock-resolver.js'
-import { toScanSettings, TxnScan } from './scan.js'
-import type { TxnScanOptions, ValueScan, WithValues } from './scan.js'
+import { toScanSettings, TxnScan, type TxnScanOptions, type ValueScan, type WithValues } from './scan.js'
 import type { ScanHold } from './scan-holds.js'
-import { pageRange, SnapshotReads } from './snapshot-reads.js'
-import type { ReadAccess, Reads, SnapshotSource } from './snapshot-reads.js'
-import type { StaleTime } from './stale-time.js'
-import { txnNames } from './txn-options.js'
-import type { Isolation, TxnReadOptions } from './txn-options.js'
-import { staleMsMin } from './stale-time.js'
+import { pageRange, SnapshotReads, type ReadAccess, type Reads, type SnapshotSource } from './snapshot-reads.js'
+import { type StaleTime, staleMsMin } from './stale-time.js'
+import { txnNames, type Isolation, type TxnReadOptions } from './txn-options.js'
 
 /** What the transactions of one client share. */
 export interface TxnContext {

@@ -1,6 +1,5 @@
 import { ignore } from '../../common/assert.js'
-import { tsLogicalBits, ts as toTs } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { tsLogicalBits, ts as toTs, type Ts } from '../../common/ids.js'
 import type { Deadline, TxnCalls } from './calls.js'
 
 /** From this age on, replicas serve a timestamp without the leader, and the client chooses it without PD. */

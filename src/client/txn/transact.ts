@@ -1,7 +1,6 @@
 import { compareBytes, textKey } from '../../common/encoding/bytes.js'
 import { timeoutMsMax, toTimeoutMs } from '../arguments.js'
-import { ClosedError, TimeoutError } from '../errors.js'
-import type { KarstError } from '../errors.js'
+import { ClosedError, TimeoutError, type KarstError } from '../errors.js'
 import type { TransactionMessage } from '../tracing.js'
 import type { Attempt } from './attempt.js'
 import type { Deadline } from './calls.js'
@@ -17,8 +16,7 @@ import {
 } from './errors.js'
 import type { Committed } from './get-options.js'
 import { toTxnKey } from './keys.js'
-import { Transaction } from './transaction.js'
-import type { TxnServices } from './transaction.js'
+import { Transaction, type TxnServices } from './transaction.js'
 import type { TransactOptions } from './txn-options.js'
 
 type Body<T> = (txn: Transaction) => Promise<T> | T

@@ -8,13 +8,11 @@ import { isSnapshotRead } from './get-options.js'
 import { toTxnRange } from './keys.js'
 import { overlaid, pageRowsOf } from './own-writes.js'
 import type { RowCursor } from './plain-reads.js'
-import { toScanSettings, TxnScan } from './scan.js'
-import type { ScanSettings, TxnScanOptions } from './scan.js'
+import { toScanSettings, TxnScan, type ScanSettings, type TxnScanOptions } from './scan.js'
 import type { ScanHold } from './scan-holds.js'
 import { withFirstRow } from './scan-starts.js'
 import { pageDeadlines } from './snapshot.js'
-import { pageRange } from './snapshot-reads.js'
-import type { ReadAccess } from './snapshot-reads.js'
+import { pageRange, type ReadAccess } from './snapshot-reads.js'
 import type { Timestamps } from './timestamps.js'
 import type { WriteBuffer } from './write-buffer.js'
 
@@ -42,7 +40,8 @@ export function scanIn(
   const readSet = isSnapshotRead(options) ? undefined : access.readSet
   const open = (hold: ScanHold, cursor: RowCursor): Promise<AsyncIterable<Row[]>> =>
     txn.read(settings, async first => {
-      const [runs, begun] = [buffer.runs(), plainReads?.beginScan(cursor)]
+      const runs = buffer.runs()
+      const begun = plainReads?.beginScan(cursor)
       const { scan, onFirstRow } = buffer.scanStarts.narrow(whole)
       const requested = pageRange(scan, isReverse, scan.keysOnly, pageRowsOf(runs, scan), hold)
       const pages = (await timestamps.reader(first)).pages(

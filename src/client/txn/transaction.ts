@@ -2,11 +2,17 @@ import type { ByteSlab } from '../../common/encoding/byte-slab.js'
 import { textKey } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { checkList, toBytes } from '../arguments.js'
-import type { Bytes, KeyRangeInput, TxnKey, TxnKeyInput, UntypedKey } from '../arguments.js'
+import {
+  checkList,
+  toBytes,
+  type Bytes,
+  type KeyRangeInput,
+  type TxnKey,
+  type TxnKeyInput,
+  type UntypedKey,
+} from '../arguments.js'
 import { withCallerStack } from '../caller-stack.js'
-import { ClosedError } from '../errors.js'
-import type { KarstError } from '../errors.js'
+import { ClosedError, type KarstError } from '../errors.js'
 import type { Explained, ExplainOption } from '../explain.js'
 import { checkFenceAt, fenceCheck } from './fence-check.js'
 import { servicesFor } from '../fencing/fence.js'
@@ -19,34 +25,41 @@ import type { Background } from './background.js'
 import type { Deadline } from './calls.js'
 import { planCommit } from './commit-plan.js'
 import { Committer } from './committer.js'
-import { Counters } from './counters.js'
-import type { CounterParts } from './counters.js'
+import { Counters, type CounterParts } from './counters.js'
 import { checkPut } from './entry-size.js'
-import { CommitUndeterminedError, DeadlockError, TxnEndedError, TxnLostError } from './errors.js'
-import type { TxnEnd } from './errors.js'
-import { extrasOf, isSnapshotRead, resultOf, valueOnly } from './get-options.js'
-import type { CommitTsOption, Found, Versioned } from './get-options.js'
+import { CommitUndeterminedError, DeadlockError, TxnEndedError, TxnLostError, type TxnEnd } from './errors.js'
+import {
+  extrasOf,
+  isSnapshotRead,
+  resultOf,
+  valueOnly,
+  type CommitTsOption,
+  type Found,
+  type Versioned,
+} from './get-options.js'
 import { checkDerivedWrites, checkHeldReads } from './held-reads.js'
 import type { Keeper, LockUser } from './keeper.js'
 import { toTxnKey } from './keys.js'
 import { writesIn } from './own-writes.js'
 import { PendingWork } from './pending-work.js'
-import { PessimisticLocks } from './pessimistic-locks.js'
-import type { LockWait } from './pessimistic-locks.js'
+import { PessimisticLocks, type LockWait } from './pessimistic-locks.js'
 import { PlainReads } from './plain-reads.js'
 import { PrimaryLock } from './primary-lock.js'
 import { ReadSet } from './read-set.js'
 import type { TxnScan, TxnScanOptions, ValueScan, WithValues } from './scan.js'
-import { deadlineOf } from './snapshot.js'
-import type { TxnContext } from './snapshot.js'
+import { deadlineOf, type TxnContext } from './snapshot.js'
 import type { CommitCheck, ReadAccess } from './snapshot-reads.js'
 import { otherCallWaits, Timestamps } from './timestamps.js'
-import { scanIn } from './transaction-scan.js'
-import type { Scanning } from './transaction-scan.js'
-import { isolationOf, txnNames, withTimeToWait } from './txn-options.js'
-import type { LockOptions, TxnOptions, TxnReadOptions } from './txn-options.js'
-import { requiresAbsence, valueOf, WriteBuffer } from './write-buffer.js'
-import type { BlindWrite, Entry, TakenLock } from './write-buffer.js'
+import { scanIn, type Scanning } from './transaction-scan.js'
+import {
+  isolationOf,
+  txnNames,
+  withTimeToWait,
+  type LockOptions,
+  type TxnOptions,
+  type TxnReadOptions,
+} from './txn-options.js'
+import { requiresAbsence, valueOf, WriteBuffer, type BlindWrite, type Entry, type TakenLock } from './write-buffer.js'
 
 export type { LockOptions, TxnOptions } from './txn-options.js'
 

@@ -1,14 +1,19 @@
 import type { Labels } from '../../meta/labels.js'
-import { checkOptions, checkPriority, checkSignal, timeoutMsMax, toReadFrom, toTimeoutMs } from '../arguments.js'
-import type { Priority, ReadFrom } from '../arguments.js'
+import {
+  checkOptions,
+  checkPriority,
+  checkSignal,
+  timeoutMsMax,
+  toReadFrom,
+  toTimeoutMs,
+  type Priority,
+  type ReadFrom,
+} from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { ExplainOption } from '../explain.js'
-import { withFences } from '../fencing/fence.js'
-import type { FenceOption } from '../fencing/fence.js'
-import { readFields } from '../raw-client.js'
-import type { ReadOptions } from '../raw-client.js'
-import { optionNames, writeOptionNames } from '../warnings.js'
-import type { FieldsOf } from '../warnings.js'
+import { withFences, type FenceOption } from '../fencing/fence.js'
+import { readFields, type ReadOptions } from '../raw-client.js'
+import { optionNames, writeOptionNames, type FieldsOf } from '../warnings.js'
 import type { RetryableTxnError } from './errors.js'
 import type { CommitTsOption, SnapshotReadOption } from './get-options.js'
 

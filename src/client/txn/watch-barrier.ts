@@ -1,8 +1,7 @@
 import type { Env, Timer } from '../../common/env.js'
 import { toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, type PdClient } from '../../pd/api.js'
 
 const ttlMs = 60_000
 const renewMs = 20_000
@@ -72,7 +71,8 @@ export class WatchBarrier {
     while (this.#isStale) {
       this.#isStale = false
       const held = (this.#held = this.#oldest())
-      const [owner, reason] = [this.#owner, `${this.#places.size} watching or scanning`]
+      const owner = this.#owner
+      const reason = `${this.#places.size} watching or scanning`
       const sent =
         held === undefined
           ? this.#pd.dropGcBarrier(owner)

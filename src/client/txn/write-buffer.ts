@@ -5,8 +5,7 @@ import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { Requests } from '../../wire/messages.js'
 import { LimitExceededError } from '../errors.js'
 import { KeyExistsError, userKey } from './errors.js'
-import { withRun } from './own-writes.js'
-import type { Run } from './own-writes.js'
+import { withRun, type Run } from './own-writes.js'
 import { ScanStarts } from './scan-starts.js'
 
 export type Mutation = Requests['KvPrewrite']['mutations'][number]

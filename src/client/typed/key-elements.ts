@@ -10,8 +10,8 @@ import {
   readDouble,
   readInteger,
   readTerminated,
+  type KeyCursor,
 } from '../tuple-encoding.js'
-import type { KeyCursor } from '../tuple-encoding.js'
 
 /**
  * The type of one element of a typed key. Keys sort by their elements, from left to right. The encoding is that of FoundationDB's tuple

@@ -2,13 +2,10 @@ import { concatBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { RawKey, TxnKey } from '../arguments.js'
 import { InvalidArgumentError } from '../errors.js'
 import { limitArguments } from '../surplus-arguments.js'
-import { text } from './key-elements.js'
-import type { KeyElement } from './key-elements.js'
+import { text, type KeyElement } from './key-elements.js'
 import type { KeyCursor } from '../tuple-encoding.js'
-import { checkCodec } from '../values/value-codecs.js'
-import type { ValueCodec } from '../values/value-codecs.js'
-import { ValueFamily } from '../values/value-keys.js'
-import type { ValueKey } from '../values/value-keys.js'
+import { checkCodec, type ValueCodec } from '../values/value-codecs.js'
+import { ValueFamily, type ValueKey } from '../values/value-keys.js'
 
 type Elements<T extends readonly unknown[]> = { readonly [at in keyof T]: KeyElement<T[at]> }
 /** A prefix of the tuple `T`, possibly empty. */

@@ -1,11 +1,9 @@
 /** Applies the codecs of typed keys to the arguments and results of calls. With a plain key, each function changes nothing. */
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Row } from '../../common/encoding/rows.js'
-import { toBytes } from '../arguments.js'
-import type { Bytes } from '../arguments.js'
+import { toBytes, type Bytes } from '../arguments.js'
 import { andThen, isPromise } from '../values/value-codecs.js'
-import { familyOf } from '../values/value-keys.js'
-import type { ValueFamily } from '../values/value-keys.js'
+import { familyOf, type ValueFamily } from '../values/value-keys.js'
 
 /** Decodes the value of one key. It returns a promise if the codec is asynchronous. */
 export type Decode = (bytes: Uint8Array | undefined) => unknown

@@ -1,7 +1,6 @@
 import { nearestName } from '../../common/did-you-mean.js'
 import { utf8 } from '../../common/encoding/bytes.js'
-import { InvalidArgumentError } from '../errors.js'
-import type { ValueIssue } from '../errors.js'
+import { InvalidArgumentError, type ValueIssue } from '../errors.js'
 import { isPlainObject, jsonText, parseJson } from './json-text.js'
 import { differenceOf } from './value-difference.js'
 

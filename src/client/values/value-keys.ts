@@ -6,8 +6,7 @@
  * a plain key one property lookup.
  */
 import { InvalidArgumentError, InvalidValueError } from '../errors.js'
-import { isPromise, SchemaError } from './value-codecs.js'
-import type { ValueCodec } from './value-codecs.js'
+import { isPromise, SchemaError, type ValueCodec } from './value-codecs.js'
 
 /** A registered symbol, so that keys which were defined with `karst-client` also work with the client of `karst/sim`. */
 const family: unique symbol = Symbol.for('karst.valueFamily')
@@ -106,7 +105,8 @@ export function familyOfRange(range: {
   readonly start?: unknown
   readonly end?: unknown
 }): ValueFamily | undefined {
-  const [first, last] = [familyOf(range.key ?? range.prefix ?? range.start), familyOf(range.end)]
+  const first = familyOf(range.key ?? range.prefix ?? range.start)
+  const last = familyOf(range.end)
   if (first !== undefined && last !== undefined && first !== last) {
     throw new InvalidArgumentError('the start and the end of a range have different codecs: take both from one family')
   }

@@ -1,8 +1,7 @@
 import { compareBytes, equalBytes } from '../encoding/bytes.js'
 import type { PeerId, RegionId, StoreId } from '../ids.js'
 import { isMajority } from '../quorum.js'
-import type { KeyRange } from '../keys/key-range.js'
-import { earlierEnd, isBeforeEnd } from '../keys/key-range.js'
+import { type KeyRange, earlierEnd, isBeforeEnd } from '../keys/key-range.js'
 
 /** The role of a replica. `incomingVoter` and `demotingVoter` exist only in a joint configuration. */
 export type PeerRole = 'voter' | 'learner' | 'incomingVoter' | 'demotingVoter'

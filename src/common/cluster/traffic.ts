@@ -103,7 +103,8 @@ export function summarized(
 ): Traffic {
   const sampledMax = Math.max(sampledRowsMin, limits.sampledMax)
   if (traffic.rows.length <= (limits.exactMax + sampledMax) * rowLength) return traffic
-  const [busiest, rest] = [busiestRows(traffic, limits.exactMax), [...traffic.rows]]
+  const busiest = busiestRows(traffic, limits.exactMax)
+  const rest = [...traffic.rows]
   const exact = busiest.flatMap(row => rest.slice(row * rowLength, (row + 1) * rowLength))
   for (const row of busiest) rest.fill(0, row * rowLength + 1, (row + 1) * rowLength)
   // PD samples the summary again, by `sequence`. With the same offsets in both samples, it would never pick some regions.

@@ -3,7 +3,8 @@ const polynomial = { high: 0xc96c5795, low: 0xd7870f42 }
 const highs = new Uint32Array(256)
 const lows = new Uint32Array(256)
 for (let byte = 0; byte < 256; byte++) {
-  let [high, low] = [0, byte]
+  let high = 0
+  let low = byte
   for (let bit = 0; bit < 8; bit++) {
     const isOdd = (low & 1) === 1
     low = (low >>> 1) | (high << 31)
@@ -16,7 +17,8 @@ for (let byte = 0; byte < 256; byte++) {
 
 /** The checksum of the concatenated parts. */
 export function crc64(...parts: readonly Uint8Array[]): bigint {
-  let [high, low] = [-1, -1]
+  let high = -1
+  let low = -1
   for (const part of parts) {
     for (let i = 0; i < part.length; i++) {
       const at = (low ^ part[i]!) & 0xff

@@ -1,7 +1,6 @@
 /** Checks the shape of stored JSON with valibot. It is apart from json.ts, which the client loads. */
 import * as v from 'valibot'
-import { err, ok } from '../result.js'
-import type { Result } from '../result.js'
+import { err, ok, type Result } from '../result.js'
 import { isObject, parseJson } from './json.js'
 
 type DeepReadonly<T> = T extends string | number ? T : { readonly [Key in keyof T]: DeepReadonly<T[Key]> }

@@ -1,5 +1,4 @@
-import { err, ok } from '../result.js'
-import type { Result } from '../result.js'
+import { err, ok, type Result } from '../result.js'
 
 /** JSON.parse takes any depth, but JSON.stringify and all else that recurses would overflow the stack. */
 const depthMax = 16

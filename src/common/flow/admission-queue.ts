@@ -11,11 +11,9 @@
  */
 import { assert } from '../assert.js'
 import type { Env, Timer } from '../env.js'
-import { knob, knobValues } from '../knobs.js'
-import type { KnobValues } from '../knobs.js'
+import { knob, knobValues, type KnobValues } from '../knobs.js'
 import { admissionLimits } from './admission/limits.js'
-import { lastStartMs } from './admission/ticket.js'
-import type { Ticket } from './admission/ticket.js'
+import { lastStartMs, type Ticket } from './admission/ticket.js'
 import { backgroundClaim, urgencyWeights } from './claim.js'
 import type { Priority } from './priority.js'
 import type { BacklogCounts, Placement, Refusal } from './waiting-request.js'
@@ -187,7 +185,9 @@ export class AdmissionQueue {
     this.#isSaturated = this.#isBlocked === undefined && nowMs - this.#drainedAtMs >= saturated.iterationMs
     this.#drainedAtMs = nowMs
     if (nowMs - this.#sweptAtMs >= admissionLimits.sweepMs) this.#sweep()
-    let [atMs, spentMs, batch] = [this.#work.now(), 0, 1]
+    let atMs = this.#work.now()
+    let spentMs = 0
+    let batch = 1
     const readMs = Math.min(atMs - this.#sliceEndMs, this.#flooded * floodSlice.readMsMax)
     const sliceMs = Math.max(this.#knobs.sliceUs / 2_000, Math.min(floodSlice.fraction * readMs, floodSlice.msMax))
     this.#flooded = 0

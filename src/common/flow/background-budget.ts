@@ -162,7 +162,8 @@ export class BackgroundBudget {
 
   /** Whether clients have used more than half of the time that the jobs left. So a job does not slow down for its own work. */
   #isLoopContended(): boolean {
-    const [last, atMs] = [this.#sample, this.#clock.monotonicMs()]
+    const last = this.#sample
+    const atMs = this.#clock.monotonicMs()
     if (this.#clock.activeMs === undefined || atMs - last.atMs < sampleMs) return last.isContended
     const activeMs = this.#clock.activeMs()
     const busyMs = activeMs - last.activeMs

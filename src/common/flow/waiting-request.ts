@@ -1,6 +1,5 @@
 import type { ServerError } from '../errors.js'
-import { physicalOf } from '../ids.js'
-import type { RegionId, Ts } from '../ids.js'
+import { physicalOf, type RegionId, type Ts } from '../ids.js'
 import type { Identity } from '../roles.js'
 import type { Urgency } from './claim.js'
 import type { Priority } from './priority.js'

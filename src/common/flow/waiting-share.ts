@@ -1,8 +1,7 @@
 import { assert } from '../assert.js'
 import { admissionLimits } from './admission/limits.js'
 import { OverloadDetector } from './admission/overload-detector.js'
-import { goesFirst } from './admission/ticket.js'
-import type { Ticket } from './admission/ticket.js'
+import { goesFirst, type Ticket } from './admission/ticket.js'
 
 interface Line {
   first: Ticket

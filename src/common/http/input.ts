@@ -1,7 +1,6 @@
 import { fromHex } from '../encoding/bytes.js'
 import { isObject } from '../encoding/json.js'
-import { invalid } from './api-error.js'
-import type { ApiError } from './api-error.js'
+import { invalid, type ApiError } from './api-error.js'
 
 /** Undoes Go's url.QueryEscape. URLSearchParams would not do: keys are not UTF-8. */
 export function unescaped(text: string): Buffer {

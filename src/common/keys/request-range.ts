@@ -1,7 +1,6 @@
 import { compareBytes, emptyBytes } from '../encoding/bytes.js'
 import type { PackedKeys } from '../encoding/packed-keys.js'
-import { afterKey } from './key-range.js'
-import type { KeyRange } from './key-range.js'
+import { afterKey, type KeyRange } from './key-range.js'
 
 /** The engine keys that a request touches. */
 export interface RequestRange extends KeyRange {

@@ -1,6 +1,5 @@
 import { assert } from '../assert.js'
-import { ts } from '../ids.js'
-import type { Ts } from '../ids.js'
+import { ts, type Ts } from '../ids.js'
 import { readBigU32, writeBigU32 } from '../encoding/u32.js'
 
 /**

@@ -6,7 +6,8 @@ export const bucketBoundsMs: readonly number[] = Array.from(
   { length: boundCount },
   (_, at) => 2 ** (firstBoundLog2Us + at) / 1_000,
 )
-const [firstBoundMs, lastBoundMs] = [bucketBoundsMs[0]!, bucketBoundsMs[boundCount - 1]!]
+const firstBoundMs = bucketBoundsMs[0]!
+const lastBoundMs = bucketBoundsMs[boundCount - 1]!
 const boundLabels = [...bucketBoundsMs.map(ms => String(Math.round(ms * 1_000) / 1e6)), '+Inf']
 
 /** A histogram of durations since the process started. */

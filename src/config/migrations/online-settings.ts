@@ -1,7 +1,6 @@
 /** Brings the online settings that an earlier release saved in a store's folder to today's form. */
 import { isDeepStrictEqual } from 'node:util'
-import { isOnline } from '../fields.js'
-import type { Value } from '../fields.js'
+import { isOnline, type Value } from '../fields.js'
 import type { ConfigValues } from '../load.js'
 import type { OnlineEntries } from '../online-entries.js'
 

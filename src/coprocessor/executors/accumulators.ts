@@ -1,9 +1,7 @@
-import { valueAt } from '../expr/vector.js'
-import type { Selection, Vector } from '../expr/vector.js'
+import { valueAt, type Selection, type Vector } from '../expr/vector.js'
 import { Decimal } from '../types/decimal.js'
 import type { Comparator } from '../types/order.js'
-import { toInt } from '../types/values.js'
-import type { Int } from '../types/values.js'
+import { toInt, type Int } from '../types/values.js'
 import type { HeldValues } from './held-values.js'
 
 /** The state of one aggregate for all groups. */

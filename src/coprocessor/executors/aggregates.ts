@@ -2,15 +2,22 @@ import type { Compiler } from '../expr/compile.js'
 import type { Operand } from '../expr/signature.js'
 import type { Aggregate } from '../plan/plan.js'
 import { PlanError, SqlError } from '../types/errors.js'
-import { FieldFlag, MysqlType, fieldType, isUnsigned, kindOf } from '../types/field-type.js'
-import type { FieldType } from '../types/field-type.js'
+import { FieldFlag, MysqlType, fieldType, isUnsigned, kindOf, type FieldType } from '../types/field-type.js'
 import { hybridText } from '../types/hybrid.js'
-import { comparatorOf } from '../types/order.js'
-import type { Comparator } from '../types/order.js'
-import { toInt, uint64Max, wrapInt } from '../types/values.js'
-import type { Int } from '../types/values.js'
-import { Count, First, Fold, IntSum, NullableSum, RealSum, bitFold, decimalSum, extremum } from './accumulators.js'
-import type { Accumulator } from './accumulators.js'
+import { comparatorOf, type Comparator } from '../types/order.js'
+import { toInt, uint64Max, wrapInt, type Int } from '../types/values.js'
+import {
+  Count,
+  First,
+  Fold,
+  IntSum,
+  NullableSum,
+  RealSum,
+  bitFold,
+  decimalSum,
+  extremum,
+  type Accumulator,
+} from './accumulators.js'
 import type { HeldValues } from './held-values.js'
 
 export interface CompiledAggregate {

@@ -1,5 +1,4 @@
-import { batchRowsMax } from '../expr/vector.js'
-import type { Batch, Selection } from '../expr/vector.js'
+import { batchRowsMax, type Batch, type Selection } from '../expr/vector.js'
 import type { FieldType } from '../types/field-type.js'
 
 /** The selected rows of a batch. They are valid until their executor is called again. */

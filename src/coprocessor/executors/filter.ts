@@ -1,6 +1,5 @@
 import type { Operand } from '../expr/signature.js'
-import { batchRowsMax, newSelection } from '../expr/vector.js'
-import type { Selection, Vector } from '../expr/vector.js'
+import { batchRowsMax, newSelection, type Selection, type Vector } from '../expr/vector.js'
 import type { FieldType } from '../types/field-type.js'
 import type { Executor, Rows } from './executor.js'
 

@@ -1,8 +1,6 @@
 import type { Operand } from '../expr/signature.js'
-import { batchRowsMax } from '../expr/vector.js'
-import type { Selection, Vector } from '../expr/vector.js'
-import { hashKeyOf } from '../types/order.js'
-import type { HashKey } from '../types/order.js'
+import { batchRowsMax, type Selection, type Vector } from '../expr/vector.js'
+import { hashKeyOf, type HashKey } from '../types/order.js'
 import type { HeldValues } from './held-values.js'
 
 /** Numbers distinct keys from 0, in order of first appearance. Pairs of 32-bit integers use open addressing, which beats a `Map`. */

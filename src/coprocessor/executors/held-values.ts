@@ -1,5 +1,4 @@
-import { newVector, setValue } from '../expr/vector.js'
-import type { Vector } from '../expr/vector.js'
+import { newVector, setValue, type Vector } from '../expr/vector.js'
 import { Json } from '../types/json.js'
 import { arrayOf } from '../types/values.js'
 import type { TaskMemory } from './memory.js'

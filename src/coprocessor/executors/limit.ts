@@ -1,7 +1,6 @@
 import { newSelection } from '../expr/vector.js'
 import type { FieldType } from '../types/field-type.js'
-import { grownBatchSize, noRows } from './executor.js'
-import type { Executor, Rows } from './executor.js'
+import { grownBatchSize, noRows, type Executor, type Rows } from './executor.js'
 import type { Runs } from './runs.js'
 
 /** Keeps the first rows of its input, and then stops reading. */

@@ -1,7 +1,6 @@
 import { batchRowsMax } from '../expr/vector.js'
 import type { TaskEnvironment } from '../plan/task.js'
-import { Context } from '../types/context.js'
-import type { Session } from '../types/context.js'
+import { Context, type Session } from '../types/context.js'
 import { MemoryLimitError } from '../types/errors.js'
 
 export interface PlanSize {

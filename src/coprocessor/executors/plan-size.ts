@@ -32,7 +32,8 @@ function outputsOf(step: Step): readonly Expression[] {
 
 /** The vectors get a quarter of `memoryBytesMax`, if that suffices for the smallest batches. */
 export function sizeOf({ steps, outputOffsets }: Plan, { memoryBytesMax, limits }: TaskEnvironment): PlanSize {
-  let [nodes, vectors] = [outputOffsets.length, 0]
+  let nodes = outputOffsets.length
+  let vectors = 0
   const count = (expression: Expression, depth: number, isListed = false): void => {
     nodes++
     if (expression.node === 'column' || (isListed && expression.node === 'constant')) return

@@ -1,8 +1,7 @@
 import type { Operand } from '../expr/signature.js'
 import { PickedColumns } from '../expr/vector.js'
 import type { FieldType } from '../types/field-type.js'
-import { noRows } from './executor.js'
-import type { Executor, Rows } from './executor.js'
+import { noRows, type Executor, type Rows } from './executor.js'
 
 /** Evaluates a list of expressions for each row of its input. */
 export class ProjectionExecutor implements Executor {

@@ -1,8 +1,6 @@
 import type { Operand } from '../expr/signature.js'
-import { batchRowsMax } from '../expr/vector.js'
-import type { Vector } from '../expr/vector.js'
-import { hashKeyOf } from '../types/order.js'
-import type { HashKey } from '../types/order.js'
+import { batchRowsMax, type Vector } from '../expr/vector.js'
+import { hashKeyOf, type HashKey } from '../types/order.js'
 import type { Rows } from './executor.js'
 
 /** Finds the runs of adjacent rows that have equal keys, across batches. */

@@ -1,11 +1,16 @@
 import type { Operand } from '../expr/signature.js'
-import { batchRowsMax, firstRows, newSelection, valueAt } from '../expr/vector.js'
-import type { Batch, Selection, Vector } from '../expr/vector.js'
+import {
+  batchRowsMax,
+  firstRows,
+  newSelection,
+  valueAt,
+  type Batch,
+  type Selection,
+  type Vector,
+} from '../expr/vector.js'
 import type { FieldType } from '../types/field-type.js'
-import { comparatorOf } from '../types/order.js'
-import type { Comparator } from '../types/order.js'
-import { noRows } from './executor.js'
-import type { Executor, Rows } from './executor.js'
+import { comparatorOf, type Comparator } from '../types/order.js'
+import { noRows, type Executor, type Rows } from './executor.js'
 import { HeldValues, vectorOf } from './held-values.js'
 import type { TaskMemory } from './memory.js'
 import type { Runs } from './runs.js'

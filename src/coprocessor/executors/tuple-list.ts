@@ -4,8 +4,7 @@ import type { Operand } from '../expr/signature.js'
 import { newNumberVector } from '../expr/vector.js'
 import type { CallExpression, ColumnExpression, Expression } from '../plan/expression.js'
 import type { FieldType, Kind } from '../types/field-type.js'
-import { hashKeyOf } from '../types/order.js'
-import type { HashKey } from '../types/order.js'
+import { hashKeyOf, type HashKey } from '../types/order.js'
 import type { Value } from '../types/values.js'
 
 /** The equality functions that a tuple list may use. JSON's is excluded, because it has no hash key. */
@@ -85,7 +84,8 @@ export function compileTupleList(
     tuples.map(tuple =>
       tuple
         .map((value, at) => {
-          const [known, key] = [numbers[at]!, hashKeys[at]!(value)]
+          const known = numbers[at]!
+          const key = hashKeys[at]!(value)
           if (!known.has(key)) known.set(key, known.size)
           return known.get(key)
         })

@@ -1,15 +1,12 @@
 import type { CallExpression, ColumnExpression, ConstantExpression, Expression } from '../plan/expression.js'
 import type { Context } from '../types/context.js'
 import { PlanError } from '../types/errors.js'
-import { MysqlType, fieldType, isHybrid, kindOf } from '../types/field-type.js'
-import type { FieldType, Kind } from '../types/field-type.js'
+import { MysqlType, fieldType, isHybrid, kindOf, type FieldType, type Kind } from '../types/field-type.js'
 import { hybridText } from '../types/hybrid.js'
 import { truthOf } from '../types/truth.js'
 import type { Int } from '../types/values.js'
-import { strict } from './signature.js'
-import type { Operand, Signature } from './signature.js'
-import { batchRowsMax, newVector, setValue, valueAt } from './vector.js'
-import type { Vector } from './vector.js'
+import { strict, type Operand, type Signature } from './signature.js'
+import { batchRowsMax, newVector, setValue, valueAt, type Vector } from './vector.js'
 
 /** Compiling and evaluating recurse, so depth is limited. TiKV has the same limit. */
 export const expressionDepthMax = 1_000

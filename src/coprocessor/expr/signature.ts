@@ -1,8 +1,7 @@
 import type { Context } from '../types/context.js'
 import type { FieldType, Kind } from '../types/field-type.js'
 import type { Values } from '../types/values.js'
-import { newVector, setValue, valueAt } from './vector.js'
-import type { Batch, Selection, Vector } from './vector.js'
+import { newVector, setValue, valueAt, type Batch, type Selection, type Vector } from './vector.js'
 
 /** Evaluates the selected rows, and no others: the rest must neither fail nor warn. The result is valid until the next call. */
 export type Evaluate<T> = (batch: Batch, selection: Selection) => Vector<T>

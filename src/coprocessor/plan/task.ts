@@ -1,5 +1,4 @@
-import { knob } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, type KnobValues } from '../../common/knobs.js'
 import { batchRowsMax } from '../expr/vector.js'
 import type { Host } from '../types/context.js'
 import type { OpenSource } from './scan.js'

@@ -3,8 +3,7 @@
  * advances by the cost of its turns divided by its weight, and the flow with the earliest one is next. The flows of a share divide its
  * weight, so that a share gets the same whatever urgencies it uses.
  */
-import { urgencyWeights } from '../../common/flow/claim.js'
-import type { Claim } from '../../common/flow/claim.js'
+import { urgencyWeights, type Claim } from '../../common/flow/claim.js'
 
 /** Further flows join the last one. */
 const flowsMax = 256

@@ -1,6 +1,5 @@
 /** The knobs of a worker thread. A worker has no Env, so the store's thread resolves them and passes the numbers. */
-import { knob } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, type KnobValues } from '../../common/knobs.js'
 import { taskKnobs } from '../plan/task.js'
 import { scanKnobs } from '../scan/scan-knobs.js'
 import { decodedCacheKnobs } from '../tipb/decoded-cache.js'

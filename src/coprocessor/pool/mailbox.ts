@@ -6,8 +6,7 @@
 import { ResponseSlabs } from '../../common/encoding/byte-slab.js'
 import { usualClaim } from '../../common/flow/claim.js'
 import type { Ts } from '../../common/ids.js'
-import { workerKnobs } from './limits.js'
-import type { WorkerLimits } from './limits.js'
+import { workerKnobs, type WorkerLimits } from './limits.js'
 import type { TaskData, TaskSpec } from './messages.js'
 
 /** Stands for a slot in `post`: a message is waiting at the worker's port. */
@@ -96,7 +95,9 @@ class Slot {
     const planAt = aligned(rangesAt + ranges.length)
     const prefixAt = planAt + program.bytes.length
     if (prefixAt + layout.prefix.length > this.#request.length || spec.scanned !== undefined) return false
-    const [numbers, timestamps, request] = [this.#numbers, this.#timestamps, this.#request]
+    const numbers = this.#numbers
+    const timestamps = this.#timestamps
+    const request = this.#request
     numbers[TaskField.format] = formats.indexOf(program.format)
     numbers[TaskField.type] = program.type
     numbers[TaskField.planBytes] = program.bytes.length
@@ -130,7 +131,8 @@ class Slot {
 
   /** @param path  the engine's folder @returns a task whose byte arrays are views of this slot */
   readTask(path: string): TaskSpec {
-    const [numbers, request] = [this.#numbers, this.#request]
+    const numbers = this.#numbers
+    const request = this.#request
     const committedAt = 1 + numbers[TaskField.resolvedLocks]!
     const rangesAt = 8 * (committedAt + numbers[TaskField.committedLocks]!)
     const planAt = aligned(rangesAt + numbers[TaskField.rangesBytes]!)
@@ -191,7 +193,8 @@ class Slot {
   /** @returns a copy */
   readResult(): TaskData {
     const numbers = this.#numbers
-    const [length, keyLength] = [numbers[ResultField.dataBytes]!, numbers[ResultField.resumeBytes]!]
+    const length = numbers[ResultField.dataBytes]!
+    const keyLength = numbers[ResultField.resumeBytes]!
     return {
       kind: 'data',
       data: this.#copy(0, length),

@@ -1,6 +1,5 @@
 import { createRequire } from 'node:module'
-import { MessageChannel } from 'node:worker_threads'
-import type { MessagePort } from 'node:worker_threads'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
 import { ignore } from '../../common/assert.js'
 import type { PageRequest, RowPage } from '../scan/row-pages.js'
@@ -132,7 +131,8 @@ export class PoolWorker<Task extends WorkerTask> {
   #sendTask(slot: number, spec: TaskSpec): void {
     this.#enginePath = spec.snapshot?.path ?? this.#enginePath
     // Copy the views, because cloning one would clone its whole buffer.
-    const [bytes, ranges] = [new Uint8Array(spec.program.bytes), new Uint8Array(spec.ranges)]
+    const bytes = new Uint8Array(spec.program.bytes)
+    const ranges = new Uint8Array(spec.ranges)
     const transferred = [bytes, ranges, ...(spec.scanned ?? []).map(({ cells }) => cells)]
     this.#send({ slot, spec: { ...spec, program: { ...spec.program, bytes }, ranges } }, transferred)
   }

@@ -10,8 +10,7 @@ import { PageReader } from '../scan/page-reader.js'
 import { splitKeysOf } from '../scan/range-split.js'
 import { rangeAt, rangeCountOf } from '../scan/ranges.js'
 import type { PageRequest, RowPage } from '../scan/row-pages.js'
-import { BlockedError, ScanSource } from '../scan/row-source.js'
-import type { BatchReader } from '../scan/row-source.js'
+import { BlockedError, ScanSource, type BatchReader } from '../scan/row-source.js'
 import { ContinuingReader, LoggingReader } from '../scan/scan-log.js'
 import { SnapshotReader } from '../scan/snapshot-reader.js'
 import type { Context } from '../types/context.js'
@@ -40,7 +39,8 @@ export interface WorkerState {
 }
 
 /** There is one instance of each, because a stack trace is expensive. */
-const [cancelled, tooLong] = [new Error('the task is cancelled'), new Error('the task is too long for the short lane')]
+const cancelled = new Error('the task is cancelled')
+const tooLong = new Error('the task is too long for the short lane')
 
 const nowMs = (): number => performance.now()
 

@@ -1,6 +1,5 @@
 import type { Claim } from '../../common/flow/claim.js'
-import { FairQueue } from './fair-queue.js'
-import type { Flow } from './fair-queue.js'
+import { FairQueue, type Flow } from './fair-queue.js'
 
 /** The most that one slice counts for. A longer one has probably waited for a core, which its share should not pay for. */
 const chargedMsMax = 20

@@ -4,10 +4,8 @@ import type { Expression } from '../plan/expression.js'
 import type { Aggregate, Plan, Step } from '../plan/plan.js'
 import { selectSession } from '../types/context.js'
 import { PlanError } from '../types/errors.js'
-import { fieldType, kindOf, MysqlType } from '../types/field-type.js'
-import type { FieldType } from '../types/field-type.js'
-import { bytesOf, int64Max, int64Min, toInt } from '../types/values.js'
-import type { Value } from '../types/values.js'
+import { fieldType, kindOf, MysqlType, type FieldType } from '../types/field-type.js'
+import { bytesOf, int64Max, int64Min, toInt, type Value } from '../types/values.js'
 
 /** utf8mb4_0900_bin: ordered by code point, without padding. */
 const textCollation = -309

@@ -1,6 +1,5 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { nullEndBit } from '../../wire/query-messages.js'
-import type { ResultChunk, ResultColumn } from '../../wire/query-messages.js'
+import { nullEndBit, type ResultChunk, type ResultColumn } from '../../wire/query-messages.js'
 import type { Rows } from '../executors/executor.js'
 import type { Selection, Vector } from '../expr/vector.js'
 import { Decimal } from '../types/decimal.js'

@@ -1,6 +1,5 @@
 import { decodePlan, encodeResult } from '../../wire/query-codec.js'
-import { resultBytesMax } from '../../wire/query-messages.js'
-import type { QueryPlan, QueryResult } from '../../wire/query-messages.js'
+import { resultBytesMax, type QueryPlan, type QueryResult } from '../../wire/query-messages.js'
 import { Pipeline } from '../executors/pipeline.js'
 import type { OpenSource } from '../plan/scan.js'
 import type { Task, TaskEnvironment, TaskResult } from '../plan/task.js'
@@ -59,7 +58,8 @@ const finished = (result: QueryResult, isComplete = true): TaskResult => ({
 export function* runQuery(_type: number, bytes: Uint8Array, environment: TaskEnvironment): Task {
   const decoded = decodePlan(bytes)
   if (!decoded.ok) throw new PlanError(`the plan is malformed: ${decoded.error}`)
-  const [plan, page] = [planOf(decoded.value), new Page(decoded.value, environment)]
+  const plan = planOf(decoded.value)
+  const page = new Page(decoded.value, environment)
   const { partsMax = 1, isPart } = decoded.value
   if (isPart === true) environment.expectLongScan?.()
   const splitKeys = partsMax > 1 ? (environment.splitKeys?.(partsMax) ?? []) : []

@@ -1,10 +1,8 @@
 /** Tells the native decoder where each column of a scan is stored (native/LAYOUT.md). */
 import type { KeyLayout } from '../../common/keys/key-codec.js'
-import { PseudoColumn } from '../plan/scan.js'
-import type { IndexScan, Scan, ScanColumn, TableScan } from '../plan/scan.js'
+import { PseudoColumn, type IndexScan, type Scan, type ScanColumn, type TableScan } from '../plan/scan.js'
 import { PlanError } from '../types/errors.js'
-import { FieldFlag, fieldType, isHybrid, isUnsigned, kindOf, MysqlType } from '../types/field-type.js'
-import type { FieldType } from '../types/field-type.js'
+import { FieldFlag, fieldType, isHybrid, isUnsigned, kindOf, MysqlType, type FieldType } from '../types/field-type.js'
 
 /** TiDB's highest `table-column-count-limit`, and the pseudo columns. */
 export const scanColumnsMax = 4_096 + 3

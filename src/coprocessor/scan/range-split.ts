@@ -22,7 +22,8 @@ export function splitKeysOf(
 ): Uint8Array[] {
   const total = bytesOf(range)
   const parts = Math.min(partsMax, Math.floor(total / partBytesMin))
-  const [first, last] = [decodeBytes(range.start)?.plain, decodeBytes(range.end)?.plain]
+  const first = decodeBytes(range.start)?.plain
+  const last = decodeBytes(range.end)?.plain
   if (parts < 2 || first === undefined || last === undefined) return []
   let common = 0
   while (common < first.length && first[common] === last[common]) common++

@@ -5,8 +5,7 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 import type { ReadAt, ReadRow } from '../../mvcc/read.js'
 import { scanKeys } from '../../mvcc/reader.js'
 import type { RecordSource } from '../../mvcc/source.js'
-import { usualScanLimits } from './scan-knobs.js'
-import type { ScanLimits } from './scan-knobs.js'
+import { usualScanLimits, type ScanLimits } from './scan-knobs.js'
 
 export interface PagePosition {
   /** Ranges that are finished, counted in scan order. */

@@ -1,6 +1,5 @@
 import { toHex } from '../../common/encoding/bytes.js'
-import { KeyCodec } from '../../common/keys/key-codec.js'
-import type { KeyLayout } from '../../common/keys/key-codec.js'
+import { KeyCodec, type KeyLayout } from '../../common/keys/key-codec.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { RowSource, Scan, ScanBatch } from '../plan/scan.js'
@@ -10,8 +9,7 @@ import { bytesOf } from '../types/values.js'
 import type { BatchMemory, BatchMemoryPool } from './batch-memory.js'
 import { ColumnBatch } from './column-batch.js'
 import { columnListOf, columnsOf } from './column-list.js'
-import { BatchStatus } from './summary.js'
-import type { BatchSummary } from './summary.js'
+import { BatchStatus, type BatchSummary } from './summary.js'
 
 /** A lock, or under RcCheckTs a newer version, is in the scan's way. */
 export class BlockedError extends Error {

@@ -1,6 +1,5 @@
 /** The knobs of push-down scans. The store's thread resolves them, and the workers get the numbers. */
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 
 export const scanKnobs = {
   /** A batch ends when its strings fill the heap. The heap grows only for a single row that is larger. */

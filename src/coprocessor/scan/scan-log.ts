@@ -5,8 +5,7 @@
 import { batchRowsMax } from '../expr/vector.js'
 import type { BatchMemory } from './batch-memory.js'
 import type { BatchReader } from './row-source.js'
-import { usualScanLimits } from './scan-knobs.js'
-import type { ScanLimits } from './scan-knobs.js'
+import { usualScanLimits, type ScanLimits } from './scan-knobs.js'
 import type { SnapshotReader } from './snapshot-reader.js'
 import type { BatchSummary } from './summary.js'
 

@@ -52,7 +52,8 @@ function parseColumns(list: Buffer): Column[] {
   if (mode === modes.pairs || isKeyEncodedTwice !== 0) refuse()
   return Array.from({ length: list.readUInt32LE(4) }, (_, index) => {
     const entry = list.subarray(headerBytes + index * entryBytes)
-    const [kind, source] = [entry[8]!, entry[9]!]
+    const kind = entry[8]!
+    const source = entry[9]!
     const hasFlagsOrDefault = entry[10] !== 0 || entry.readUInt32LE(16) !== 0
     if (!kinds.includes(kind) || !sources.includes(source) || hasFlagsOrDefault) refuse()
     return { id: Number(entry.readBigInt64LE()), kind, source }
@@ -78,7 +79,8 @@ function splitRow(row: Buffer): Map<number, Buffer> {
   const dataAt = endsAt + count * endBytes
   if (dataAt > row.length) fail('the row is truncated or malformed')
   const values = new Map<number, Buffer>()
-  let [start, previousId] = [dataAt, -1]
+  let start = dataAt
+  let previousId = -1
   for (let at = 0; at < count; at++) {
     const id = row.readUIntLE(rowHeadBytes + at * columnIdBytes, columnIdBytes)
     const end = dataAt + row.readUIntLE(endsAt + at * endBytes, endBytes)
@@ -115,7 +117,8 @@ function entryCells(columns: readonly Column[], key: Buffer, value: Buffer): Cel
   if (value.length > entryValueBytesMax) fail('the value is not an index entry of a typed table')
   let rest = key.subarray(tablePrefixBytes + idBytes)
   return columns.map(column => {
-    const [flag, payload] = [rest[0], rest.subarray(1)]
+    const flag = rest[0]
+    const payload = rest.subarray(1)
     const take = (bytes: number, cell: Cell): Cell => {
       rest = payload.subarray(bytes)
       return cell
@@ -152,7 +155,8 @@ class BatchWriter {
     if (this.heapBytes > this.heap.length) return false
     for (const [column, cell] of cells.entries()) {
       const block = this.#blocks.subarray(column * blockBytes)
-      const [numberAt, wordAt] = [8 * this.rows, 8 * (batchRowsMax + this.rows)]
+      const numberAt = 8 * this.rows
+      const wordAt = 8 * (batchRowsMax + this.rows)
       block[16 * batchRowsMax + this.rows] = Number(cell === null)
       if (cell instanceof Uint8Array) {
         this.heap.set(cell, heapAt)
@@ -189,7 +193,8 @@ export function decodeTableColumns(
     parts.reduce((at, part) => writeSized(packed, at, part), 4 * summaryWords)
     return packed
   }
-  let [rest, bytes] = [bufferOf(rows), 0]
+  let rest = bufferOf(rows)
+  let bytes = 0
   while (rest.length > 0 && out.rows < rowsMax) {
     const valueAt = rowHeaderBytes + readU32(rest, 0)
     const end = valueAt + readU32(rest, 4)

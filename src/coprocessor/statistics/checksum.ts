@@ -2,8 +2,7 @@ import { crc64 } from '../../common/encoding/crc64.js'
 import { MessageReader } from '../tipb/message-reader.js'
 import { enumOf, skipField } from '../tipb/unread-fields.js'
 import { PlanError } from '../types/errors.js'
-import { arrayOf } from '../types/values.js'
-import type { Bytes } from '../types/values.js'
+import { arrayOf, type Bytes } from '../types/values.js'
 import type { Collector } from './collector.js'
 
 function decodeRule(rule: MessageReader): [oldPrefix: Bytes, newPrefix: Bytes] {
@@ -17,18 +16,22 @@ function decodeRule(rule: MessageReader): [oldPrefix: Bytes, newPrefix: Bytes] {
 
 /** The XOR of the CRC-64 of each pair, for a `tipb.ChecksumRequest`. Its rule replaces a key prefix, as BR does when it restores. */
 export function checksumCollector(data: Uint8Array): Collector {
-  let [oldPrefix, newPrefix] = ['', '']
+  let oldPrefix = ''
+  let newPrefix = ''
   for (const request = MessageReader.of(data); request.next();) {
     if (request.field === 4) [oldPrefix, newPrefix] = decodeRule(request.message())
     else if (request.field === 2) enumOf(request, 'ChecksumScanOn', 1)
     else if (request.field !== 3) skipField(request, 'ChecksumRequest')
     else if (request.int32() !== 0) throw new PlanError(`the checksum algorithm ${request.int32()} is not supported`)
   }
-  let [sum, pairCount, byteCount] = [0n, 0, 0]
+  let sum = 0n
+  let pairCount = 0
+  let byteCount = 0
   return {
     scan: { kind: 'pairs' },
     add({ batch, selection }) {
-      const [keys, values] = [batch.column(0, selection).values, batch.column(1, selection).values]
+      const keys = batch.column(0, selection).values
+      const values = batch.column(1, selection).values
       for (let row = 0; row < selection.count; row++) {
         const key = keys[row] as Bytes
         if (!key.startsWith(newPrefix))

@@ -5,8 +5,7 @@ import { firstRows } from '../expr/vector.js'
 import type { Scan } from '../plan/scan.js'
 import type { Task, TaskEnvironment } from '../plan/task.js'
 import { MessageWriter } from '../tipb/message-writer.js'
-import { selectSession } from '../types/context.js'
-import type { Host } from '../types/context.js'
+import { selectSession, type Host } from '../types/context.js'
 
 /** Summarizes all rows of a scan in one message. */
 export interface Collector {

@@ -1,15 +1,12 @@
-import { writeCompactBytes, writeVarint } from '../tipb/datum-writer.js'
-import type { ValueWriter } from '../tipb/datum-writer.js'
+import { writeCompactBytes, writeVarint, type ValueWriter } from '../tipb/datum-writer.js'
 import type { MessageWriter } from '../tipb/message-writer.js'
 import { collationOf } from '../types/collation.js'
 import type { Duration } from '../types/duration.js'
 import { PlanError } from '../types/errors.js'
-import { kindOf } from '../types/field-type.js'
-import type { FieldType } from '../types/field-type.js'
+import { kindOf, type FieldType } from '../types/field-type.js'
 import type { Bytes } from '../types/values.js'
 import type { ColumnsRequest, IndexRequest } from './analyze-request.js'
-import { randomNumbers } from './collector.js'
-import type { Collector, Resources } from './collector.js'
+import { randomNumbers, type Collector, type Resources } from './collector.js'
 import { encodeColumn, keyDatumWriter, nullDatum, storedDatumWriter } from './datums.js'
 import { Heaviest } from './heaviest.js'
 import { Histogram } from './histogram.js'
@@ -36,7 +33,9 @@ function columnCollector(
   const samples = new Heaviest(request.sampleSize, held)
   const fm = new FmSketch(request.fmSizeMax, held)
   const cm = CmSketch.create(request.cm, held)
-  let [nullCount, count, bytes] = [0, 0, 0]
+  let nullCount = 0
+  let count = 0
+  let bytes = 0
   return {
     add(rows) {
       for (const datum of encodeColumn(rows, offset, write, host)) {

@@ -57,7 +57,8 @@ export class CmSketch {
   }
 
   add(hash: Hash, count = 1): void {
-    const [step, width] = [hash.second.value, BigInt(this.width)]
+    const step = hash.second.value
+    const width = BigInt(this.width)
     for (let row = 0, bits = hash.first.value; row < this.depth; row++, bits = BigInt.asUintN(64, bits + step)) {
       this.#counters[row * this.width + Number(bits % width)]! += count
     }

@@ -1,8 +1,6 @@
-import { PseudoColumn } from '../plan/scan.js'
-import type { ScanColumn } from '../plan/scan.js'
+import { PseudoColumn, type ScanColumn } from '../plan/scan.js'
 import { PlanError } from '../types/errors.js'
-import { MysqlType } from '../types/field-type.js'
-import type { FieldType } from '../types/field-type.js'
+import { MysqlType, type FieldType } from '../types/field-type.js'
 import type { MessageReader } from './message-reader.js'
 import { skipField } from './unread-fields.js'
 

@@ -2,8 +2,7 @@ import type { Plan } from '../plan/plan.js'
 import { PlanError } from '../types/errors.js'
 import { zoneOf } from '../types/time-zone.js'
 import type { DecodedCache } from './decoded-cache.js'
-import { decodeScan, decodeStep, ExecType, openExecutor } from './executors.js'
-import type { OpenedExecutor } from './executors.js'
+import { decodeScan, decodeStep, ExecType, openExecutor, type OpenedExecutor } from './executors.js'
 import { MessageReader } from './message-reader.js'
 import { enumOf, skipField } from './unread-fields.js'
 
@@ -34,7 +33,10 @@ export function decodeDagRequest(data: Uint8Array, scans?: DecodedCache<Plan['sc
   const executors: MessageReader[] = []
   const outputOffsets: number[] = []
   const channels: Channel[] = []
-  let [wantsChunks, isBigEndian, wantsRangeCounts, wantsSummaries] = [false, false, false, false]
+  let wantsChunks = false
+  let isBigEndian = false
+  let wantsRangeCounts = false
+  let wantsSummaries = false
   while (message.next()) {
     switch (message.field) {
       case 2:

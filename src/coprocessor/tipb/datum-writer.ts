@@ -1,14 +1,12 @@
 import { encodeDecimal } from '../types/decimal-codec.js'
 import type { Decimal } from '../types/decimal.js'
 import type { Duration } from '../types/duration.js'
-import { MysqlType, isHybrid, isUnsigned, kindOf } from '../types/field-type.js'
-import type { FieldType } from '../types/field-type.js'
+import { MysqlType, isHybrid, isUnsigned, kindOf, type FieldType } from '../types/field-type.js'
 import { encodeJson } from '../types/json-codec.js'
 import type { Json } from '../types/json.js'
 import type { TimeZone } from '../types/time-zone.js'
 import type { Time } from '../types/time.js'
-import { wrapInt } from '../types/values.js'
-import type { Bytes, Int } from '../types/values.js'
+import { wrapInt, type Bytes, type Int } from '../types/values.js'
 import type { ByteWriter } from './byte-writer.js'
 
 /** The first byte of a value in TiDB's datum encoding. */

@@ -1,5 +1,4 @@
-import { knob } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, type KnobValues } from '../../common/knobs.js'
 import type { Bytes } from '../types/values.js'
 
 export const decodedCacheKnobs = {

@@ -53,7 +53,8 @@ export function decodeScan({ type, body }: OpenedExecutor): TableScan | IndexSca
   const columns: ScanColumn[] = []
   const primaryColumnIds: number[] = []
   const primaryPrefixColumnIds: number[] = []
-  let [descending, unique] = [false, false]
+  let descending = false
+  let unique = false
   if (type === ExecType.tableScan) {
     while (body.next()) {
       if (body.field === 2) columns.push(decodeColumnInfo(body.message()))

@@ -5,13 +5,11 @@ import { fspOf } from '../types/calendar.js'
 import { decodeDecimal } from '../types/decimal-codec.js'
 import { Duration, durationNanosMax } from '../types/duration.js'
 import { DecodeError, PlanError } from '../types/errors.js'
-import { MysqlType, isHybrid, isUnsigned, kindOf } from '../types/field-type.js'
-import type { FieldType, Kind } from '../types/field-type.js'
+import { MysqlType, isHybrid, isUnsigned, kindOf, type FieldType, type Kind } from '../types/field-type.js'
 import { decodeJson } from '../types/json-codec.js'
 import type { TimeZone } from '../types/time-zone.js'
 import { Time } from '../types/time.js'
-import { arrayOf, toInt, wrapInt } from '../types/values.js'
-import type { Bytes, Int, Value } from '../types/values.js'
+import { arrayOf, toInt, wrapInt, type Bytes, type Int, type Value } from '../types/values.js'
 import { decodeFieldType } from './column-types.js'
 import { MessageReader } from './message-reader.js'
 import { signatureNames } from './signature-names.js'
@@ -67,7 +65,11 @@ function decodeNode(message: MessageReader, zone: TimeZone, depth: number): Node
   if (depth > expressionDepthMax)
     throw new PlanError(`an expression is nested more than ${expressionDepthMax} levels deep`)
   const args: Expression[] = []
-  let [exprType, value, signature, isDistinct, mode] = [0, '', 0, false, 0]
+  let exprType = 0
+  let value = ''
+  let signature = 0
+  let isDistinct = false
+  let mode = 0
   let type: FieldType | undefined
   while (message.next()) {
     switch (message.field) {

@@ -1,6 +1,5 @@
 import protobuf from 'protobufjs/minimal.js'
-import { arrayOf } from '../types/values.js'
-import type { Bytes, Int } from '../types/values.js'
+import { arrayOf, type Bytes, type Int } from '../types/values.js'
 
 /** Writes the fields of a protobuf message by number. */
 export class MessageWriter {

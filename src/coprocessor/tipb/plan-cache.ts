@@ -1,8 +1,6 @@
 import type { IndexScan, TableScan } from '../plan/scan.js'
-import { decodeDagRequest } from './dag-request.js'
-import type { DagRequest } from './dag-request.js'
-import { DecodedCache } from './decoded-cache.js'
-import type { DecodedCacheLimits } from './decoded-cache.js'
+import { decodeDagRequest, type DagRequest } from './dag-request.js'
+import { DecodedCache, type DecodedCacheLimits } from './decoded-cache.js'
 
 /**
  * The decoded plans of one worker. TiDB sends a statement's key ranges and timestamp beside its plan, so most executions of a statement

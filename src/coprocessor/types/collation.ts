@@ -1,5 +1,4 @@
-import { lazyTable } from './character-table.js'
-import type { CharacterTable } from './character-table.js'
+import { lazyTable, type CharacterTable } from './character-table.js'
 import { PlanError } from './errors.js'
 import { encodeGbk } from './gbk.js'
 import { gbkChineseWeights, generalWeights, unicode400Weights, unicode900Weights } from './generated/characters.js'
@@ -49,7 +48,10 @@ function weighted(pads: boolean, weightOf: (point: number) => Bytes): Collation 
 
 /** Compares as the sort keys do, but weighs characters only up to the first difference. */
 function compareWeights(left: Bytes, right: Bytes, weightOf: (point: number) => Bytes): number {
-  let [leftAt, rightAt, leftWeight, rightWeight] = [0, 0, '', '']
+  let leftAt = 0
+  let rightAt = 0
+  let leftWeight = ''
+  let rightWeight = ''
   for (;;) {
     for (let width; leftWeight === '' && leftAt < left.length; leftAt += width) {
       leftWeight = weightOf(codePointAt(left, leftAt, (width = widthAt(left, leftAt))))

@@ -1,12 +1,9 @@
 // Conversions among integers, reals, decimals and strings, with MySQL's warnings. `fit.ts` then applies the limits of a result type.
-import { StatementFlag } from './context.js'
-import type { Context } from './context.js'
-import { decimalFromReal, parseDecimal } from './decimal-text.js'
-import type { ParseProblem } from './decimal-text.js'
+import { StatementFlag, type Context } from './context.js'
+import { decimalFromReal, parseDecimal, type ParseProblem } from './decimal-text.js'
 import type { Decimal } from './decimal.js'
 import { formatRealInMessage, roundToEven } from './real.js'
-import { decodeUtf8, int64Max, int64Min, toInt, uint64Max, wrapInt } from './values.js'
-import type { Bytes, Int } from './values.js'
+import { decodeUtf8, int64Max, int64Min, toInt, uint64Max, wrapInt, type Bytes, type Int } from './values.js'
 
 const quotedCharactersMax = 128
 

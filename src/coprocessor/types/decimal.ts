@@ -180,7 +180,8 @@ export class Decimal {
 
 /** If a product would need more than nine words, MySQL drops fraction words from the factors, evenly, before it multiplies. */
 function shortenedFactors(left: Decimal, right: Decimal): [Decimal, Decimal] {
-  const [leftWords, rightWords] = [wordsFor(left.scale), wordsFor(right.scale)]
+  const leftWords = wordsFor(left.scale)
+  const rightWords = wordsFor(right.scale)
   const excess = wordsFor(left.integerDigits) + wordsFor(right.integerDigits) + leftWords + rightWords - wordsMax
   if (excess <= 0) return [left, right]
   const cut = (factor: Decimal, words: number): Decimal =>

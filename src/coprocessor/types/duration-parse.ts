@@ -3,8 +3,7 @@ import type { Warning } from './context.js'
 import { outOfRange, trimSpace } from './convert.js'
 import { Duration, durationNanosMax } from './duration.js'
 import { MysqlType } from './field-type.js'
-import { truncatedValue } from './time-check.js'
-import type { DateRules } from './time-check.js'
+import { truncatedValue, type DateRules } from './time-check.js'
 import { exceedsInt64, microsOf, parseTime, timeFromInteger } from './time-parse.js'
 import { fspOfText } from './time-split.js'
 import { Time } from './time.js'
@@ -93,7 +92,8 @@ export function durationFromInteger(value: Int, fsp: number, rules: DateRules): 
       ? clockOf(time).round(fsp)
       : { code: 1690, message: outOfRange('Duration', String(value)) }
   }
-  const [minutes, seconds] = [Math.floor(digits / 100) % 100, digits % 100]
+  const minutes = Math.floor(digits / 100) % 100
+  const seconds = digits % 100
   if (minutes > 59 || seconds > 59) return truncatedValue('time', String(digits))
   return new Duration((Math.floor(digits / 10_000) * 3600 + minutes * 60 + seconds) * (value < 0 ? -1e9 : 1e9), fsp)
 }

@@ -3,11 +3,9 @@ import type { Context } from './context.js'
 import { incorrectValue, outOfRange } from './convert.js'
 import { Decimal, powerOfTen } from './decimal.js'
 import { SqlError } from './errors.js'
-import { MysqlType, isUnsigned } from './field-type.js'
-import type { FieldType } from './field-type.js'
+import { MysqlType, isUnsigned, type FieldType } from './field-type.js'
 import { formatRealInMessage, roundToEven } from './real.js'
-import { isAscii } from './values.js'
-import type { Bytes } from './values.js'
+import { isAscii, type Bytes } from './values.js'
 
 /** TiDB's default `max_allowed_packet`. The session's value does not travel with a plan. */
 export const resultBytesMax = 64 * 2 ** 20

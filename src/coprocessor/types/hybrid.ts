@@ -1,5 +1,4 @@
-import { MysqlType } from './field-type.js'
-import type { FieldType } from './field-type.js'
+import { MysqlType, type FieldType } from './field-type.js'
 import type { Bytes, Int } from './values.js'
 
 /** An ENUM or SET as its member names, or a BIT as big-endian bytes. */

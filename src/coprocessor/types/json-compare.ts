@@ -1,6 +1,5 @@
 import { compareBytes } from './collation.js'
-import { jsonDouble, jsonString, JsonType, jsonTypeName } from './json.js'
-import type { Json } from './json.js'
+import { jsonDouble, jsonString, JsonType, jsonTypeName, type Json } from './json.js'
 import type { Bytes, Int } from './values.js'
 
 const ranks: Readonly<Record<string, number>> = {

@@ -11,11 +11,10 @@ import {
   jsonString,
   JsonType,
   tooDeep,
+  type Json,
 } from './json.js'
-import type { Json } from './json.js'
 import { encodeCodePoint, isValidUtf8, mapCharacters, replacementCharacter, wellFormed } from './utf8.js'
-import { arrayOf, int64Max, int64Min, uint64Max } from './values.js'
-import type { Bytes } from './values.js'
+import { arrayOf, int64Max, int64Min, uint64Max, type Bytes } from './values.js'
 
 const needsEscape = /["\\\x00-\x1f]|\xe2\x80[\xa8\xa9]/
 const endOfPlainText = /["\\\x00-\x1f]/g

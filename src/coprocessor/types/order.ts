@@ -1,9 +1,7 @@
 // The one order and the one equality of each type. Comparison, IN, sorting, MIN, MAX and grouping all use them.
 import { collationOf } from './collation.js'
-import { powerOfTen } from './decimal.js'
-import type { Decimal } from './decimal.js'
-import { kindOf } from './field-type.js'
-import type { FieldType, Kind } from './field-type.js'
+import { powerOfTen, type Decimal } from './decimal.js'
+import { kindOf, type FieldType, type Kind } from './field-type.js'
 import { compareJson, jsonKey } from './json-compare.js'
 import type { Int, Value, Values } from './values.js'
 

@@ -1,13 +1,11 @@
 // Which dates a statement accepts, and TiDB's words for those that it does not. A problem is a value here, because a column of bad dates
 // would otherwise build an exception for every row.
 import { padded, secondsPerDay } from './calendar.js'
-import { SqlMode, StatementFlag } from './context.js'
-import type { Context, Warning } from './context.js'
+import { SqlMode, StatementFlag, type Context, type Warning } from './context.js'
 import { incorrectValue } from './convert.js'
 import { SqlError } from './errors.js'
 import { MysqlType } from './field-type.js'
-import { zoneOf } from './time-zone.js'
-import type { TimeZone } from './time-zone.js'
+import { zoneOf, type TimeZone } from './time-zone.js'
 import { Time } from './time.js'
 import type { Bytes } from './values.js'
 

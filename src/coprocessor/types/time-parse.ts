@@ -10,13 +10,11 @@ import {
   unknownError,
   wrongFields,
   wrongValue,
+  type DateRules,
 } from './time-check.js'
-import type { DateRules } from './time-check.js'
-import { fieldsOf, splitDateText } from './time-split.js'
-import type { DateText, ZoneSuffix } from './time-split.js'
+import { fieldsOf, splitDateText, type DateText, type ZoneSuffix } from './time-split.js'
 import { Time } from './time.js'
-import { decodeUtf8, int64Max } from './values.js'
-import type { Bytes, Int } from './values.js'
+import { decodeUtf8, int64Max, type Bytes, type Int } from './values.js'
 
 export const fullYear = (year: number): number => (year < 70 ? year + 2000 : year < 100 ? year + 1900 : year)
 

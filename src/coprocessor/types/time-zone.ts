@@ -55,7 +55,8 @@ interface Span {
 export function cachedOffsets(lookUp: (instant: number) => number): (instant: number) => number {
   const spans = new Map<number, Span>()
   const load = (index: number): Span => {
-    let [low, high] = [index * spanSeconds, (index + 1) * spanSeconds]
+    let low = index * spanSeconds
+    let high = (index + 1) * spanSeconds
     const before = spans.get(index - 1)?.after ?? lookUp(low)
     const after = spans.get(index + 1)?.before ?? lookUp(high)
     while (before !== after && high - low > 1) {

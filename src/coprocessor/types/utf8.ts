@@ -1,7 +1,6 @@
 // Characters of UTF-8 byte strings. As in TiDB, each byte of an invalid sequence counts as one character, U+FFFD.
 import { isUtf8 } from '../libraries.js'
-import { arrayOf, isAscii } from './values.js'
-import type { Bytes } from './values.js'
+import { arrayOf, isAscii, type Bytes } from './values.js'
 
 export const replacementCharacter = 0xfffd
 

@@ -1,8 +1,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { agoText, printable } from '../format.js'
 import { useApi } from './data.js'
-import { isRepeated, Keys, usePage } from './parts.js'
-import type { Subject } from './parts.js'
+import { isRepeated, Keys, usePage, type Subject } from './parts.js'
 import { RegionState } from './search.js'
 import { ActionButton } from './topology.js'
 

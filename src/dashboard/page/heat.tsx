@@ -3,8 +3,7 @@ import { measures } from '../../common/cluster/traffic.js'
 import type { HeatMap } from '../api.js'
 import { bytesText, countText } from '../format.js'
 import { useApi } from './data.js'
-import { heatOptions, hottestCell, rateAt, shadeOf, timeAt, within } from './heat-plot.js'
-import type { Cell } from './heat-plot.js'
+import { heatOptions, hottestCell, rateAt, shadeOf, timeAt, within, type Cell } from './heat-plot.js'
 import { Bar, Choice, clockText, colourOf, KeyLink, Keys, Link, Panel, usePage } from './parts.js'
 import { usePlot } from './plot.js'
 
@@ -28,11 +27,9 @@ function withoutPrehistory(map: HeatMap): HeatMap {
  * they are equal, which truncated long keys can be.
  */
 function zoomOf(map: HeatMap, first: Cell, last: Cell): Zoom {
-  const [start, end, columns] = [
-    map.borders[first.row]!.hex,
-    map.borders[last.row + 1]!.hex,
-    last.column + 1 - first.column,
-  ]
+  const start = map.borders[first.row]!.hex
+  const end = map.borders[last.row + 1]!.hex
+  const columns = last.column + 1 - first.column
   return {
     ...(start !== end && { start, end }),
     ...(columns < map.columns.length && {
@@ -45,7 +42,8 @@ function zoomOf(map: HeatMap, first: Cell, last: Cell): Zoom {
 export function Heat() {
   const { overview, seconds, route } = usePage()
   const measure = measures.find(one => one === route.query.get('measure')) ?? 'reads'
-  const [isWrite, isBytes] = [measure.startsWith('writ'), measure.endsWith('Bytes')]
+  const isWrite = measure.startsWith('writ')
+  const isBytes = measure.endsWith('Bytes')
   const choose = (write: boolean, bytes: boolean): void => {
     route.set({ measure: write ? (bytes ? 'writtenBytes' : 'writes') : bytes ? 'readBytes' : 'reads' })
   }

@@ -1,7 +1,6 @@
 /** The components that all panels share. */
 import { schemeObservable10 } from 'd3-scale-chromatic'
-import { createContext } from 'preact'
-import type { ComponentChildren } from 'preact'
+import { createContext, type ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { Action, KeyLabel, Overview, PlaygroundState, RangeLabel } from '../api.js'
 import { labelText, printable, rangeText } from '../format.js'

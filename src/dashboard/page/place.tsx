@@ -1,7 +1,6 @@
 /** Scrolls to a link's panel, and back to the viewer's place when the browser returns to an entry of its history. */
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import { currentVisit } from './route.js'
-import type { Route } from './route.js'
+import { currentVisit, type Route } from './route.js'
 
 const placesMax = 100
 

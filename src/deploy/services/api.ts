@@ -7,12 +7,9 @@
 import { X509Certificate } from 'node:crypto'
 import { commonNameOf } from '../../transport/tls/credentials.js'
 import { addonCertificateOf, addonCertificatePaths, addonNames, apiPort, withPort } from '../layout.js'
-import { header, pdAddresses } from '../render.js'
-import type { Credentials } from '../render.js'
-import { hostsWith } from '../topology.js'
-import type { Host, Topology } from '../topology.js'
-import { certificateFilesOf, hostNode, ownFilesOnly, schemeOf, unitFileOf } from './daemon.js'
-import type { Daemon } from './daemon.js'
+import { header, pdAddresses, type Credentials } from '../render.js'
+import { hostsWith, type Host, type Topology } from '../topology.js'
+import { certificateFilesOf, hostNode, ownFilesOnly, schemeOf, unitFileOf, type Daemon } from './daemon.js'
 
 const folder = `/etc/${addonNames.api}`
 export const apiAccessPath = `${folder}/access.toml`

@@ -6,8 +6,7 @@ import type { TaskStatus } from '../../backup/continuous.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import { shellWord } from '../../common/shell.js'
 import { tlsEnvironment } from '../../security/command-tls.js'
-import { messageOf } from '../executor.js'
-import type { World } from '../executor.js'
+import { messageOf, type World } from '../executor.js'
 import type { Extension, ExtensionInput, ExtensionPlan, ServiceStatus, StatusInput } from '../extension.js'
 import { backupDropInOf, hostPaths, instanceOf } from '../layout.js'
 import { isActive } from '../probe.js'
@@ -29,12 +28,13 @@ import {
   unitPathOf,
   unitStateOf,
   writeScript,
+  type ServiceFile,
 } from './daemon.js'
-import type { ServiceFile } from './daemon.js'
 import type { BackupSection } from './sections.js'
 
 const name = 'karst-backup'
-const [timer, service] = [`${name}.timer`, `${name}.service`]
+const timer = `${name}.timer`
+const service = `${name}.service`
 const paths = {
   program: `/opt/${name}/backup-job.mjs`,
   job: `/etc/${name}/job.json`,
@@ -269,7 +269,8 @@ async function status({ folder: { topology }, world, hosts, found }: StatusInput
 }
 
 function probe({ address }: Host, topology: Topology): string {
-  const [directory, dropIn] = [backupDirectoryOf(topology), shellWord(backupDropInOf(address))]
+  const directory = backupDirectoryOf(topology)
+  const dropIn = shellWord(backupDropInOf(address))
   return `for unit in ${timer} ${service}; do echo addon $unit $(systemctl is-active $unit); done
 sha256sum /etc/${name}/* ${paths.program} ${unitPathOf(name, 'timer')} ${unitPathOf(name)} ${dropIn} | each hash
 for file in ${paths.job} ${dropIn}; do [ -e "$file" ] && echo "text $file $(base64 -w 0 "$file")"; done

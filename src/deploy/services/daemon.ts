@@ -13,11 +13,9 @@ import { shellWord } from '../../common/shell.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import { sha256Of } from '../checks.js'
 import type { StepContext } from '../executor.js'
-import { addonCertificateOf, addonCertificatePaths, addonNames } from '../layout.js'
-import type { AddonCertificateKind } from '../layout.js'
+import { addonCertificateOf, addonCertificatePaths, addonNames, type AddonCertificateKind } from '../layout.js'
 import type { Facts } from '../probe.js'
-import { header } from '../render.js'
-import type { Credentials } from '../render.js'
+import { header, type Credentials } from '../render.js'
 import { waitForOtherScripts } from '../scripts.js'
 import type { Host, Topology } from '../topology.js'
 
@@ -58,7 +56,8 @@ export const changedFiles = (facts: Facts, files: readonly ServiceFile[]): Servi
 /** The lines that a plan shows for the files whose text the probe has read. */
 export function changedLines(facts: Facts, files: readonly ServiceFile[]): string[] {
   return files.flatMap(({ path, text }) => {
-    const [before, after] = [facts.texts.get(path)?.split('\n'), text.split('\n')]
+    const before = facts.texts.get(path)?.split('\n')
+    const after = text.split('\n')
     if (before === undefined) return []
     return [
       ...before.filter(line => !after.includes(line)).map(line => `- ${line.trim()}`),
@@ -74,7 +73,8 @@ export function certificateFilesOf(
   { pem }: Credentials,
   needs?: 'reload',
 ): ServiceFile[] {
-  const [paths, name] = [addonCertificatePaths(kind), addonCertificateOf(address, kind)]
+  const paths = addonCertificatePaths(kind)
+  const name = addonCertificateOf(address, kind)
   return [
     { path: paths.ca, text: pem('ca'), needs: 'restart' },
     { path: paths.cert, text: pem(name), ...(needs && { needs }) },
@@ -167,7 +167,8 @@ export const getCommand = (kind: AddonCertificateKind, url: string): string =>
 /** Makes the process use its files, and waits until it is ready. @throws CommandError with its log if it exits */
 export async function bringUp(context: StepContext, daemon: Daemon, host: Host, topology: Topology): Promise<void> {
   const name = addonNames[daemon.kind]
-  const [restart, reload] = [markerOf(name, 'restart'), markerOf(name, 'reload')]
+  const restart = markerOf(name, 'restart')
+  const reload = markerOf(name, 'reload')
   await context.script(
     host,
     `systemctl daemon-reload

@@ -2,15 +2,13 @@
 import { join } from 'node:path'
 import { readFileIfThere } from '../../runtime/files/files.js'
 import { sha256Of } from '../checks.js'
-import { forAll, messageOf } from '../executor.js'
-import type { StepContext } from '../executor.js'
+import { forAll, messageOf, type StepContext } from '../executor.js'
 import type { Extension, ExtensionInput, ExtensionPlan, ServiceStatus, StatusInput } from '../extension.js'
 import { addonNames, hostPaths } from '../layout.js'
 import type { Facts } from '../probe.js'
 import type { State } from '../state.js'
 import type { Surveyed, Task } from '../steps.js'
-import { hostsWith } from '../topology.js'
-import type { Topology } from '../topology.js'
+import { hostsWith, type Topology } from '../topology.js'
 import { api, apiAccessPath } from './api.js'
 import {
   bringUp,
@@ -23,13 +21,12 @@ import {
   unitPathOf,
   unitStateOf,
   writeScript,
+  type Daemon,
 } from './daemon.js'
-import type { Daemon } from './daemon.js'
 import { debianInstallScript, exporter, prometheus, prometheusConfigPath, prometheusUrl, unscraped } from './monitor.js'
 import { openSqlPort, optionFile, optionFileText, writeOptionFile } from './sql-password.js'
 import { tidb, tidbPaths } from './tidb.js'
-import { checkScript, chooseProgram, uploadProgram } from './tidb-program.js'
-import type { TidbProgram } from './tidb-program.js'
+import { checkScript, chooseProgram, uploadProgram, type TidbProgram } from './tidb-program.js'
 
 const daemons = [tidb, api, prometheus, exporter]
 const names = daemons.map(({ kind }) => addonNames[kind])
@@ -92,7 +89,8 @@ function checkLeftovers({ folder, found }: Planning, { host, facts }: Surveyed):
 function stepOf(planning: Planning, daemon: Daemon, one: Surveyed, program?: TidbProgram): Task[] {
   const { command, folder, topology, survey, found } = planning
   const [{ host, facts }, { title, debianPackage }, name] = [one, daemon, addonNames[daemon.kind]]
-  const [isRunning, isRenewal] = [stateOf(facts, daemon) === 'active', command === 'renew-certificates']
+  const isRunning = stateOf(facts, daemon) === 'active'
+  const isRenewal = command === 'renew-certificates'
   // Certificates are renewed after the planning, so the step looks at the files again.
   const outdated = (): ReturnType<Daemon['files']> =>
     command === 'start' || command === 'restart'

@@ -7,16 +7,29 @@
 import { X509Certificate } from 'node:crypto'
 import { isObject, parseJson } from '../../common/encoding/json.js'
 import type { World } from '../executor.js'
-import { addonCertificateOf, addonCertificatePaths, addonNames, tidbPorts, withoutPort, withPort } from '../layout.js'
-import type { AddonCertificateKind } from '../layout.js'
-import { header, prometheusConfig } from '../render.js'
-import type { Credentials } from '../render.js'
+import {
+  addonCertificateOf,
+  addonCertificatePaths,
+  addonNames,
+  tidbPorts,
+  withoutPort,
+  withPort,
+  type AddonCertificateKind,
+} from '../layout.js'
+import { header, prometheusConfig, type Credentials } from '../render.js'
 import { packageTools } from '../scripts.js'
-import { hostsWith } from '../topology.js'
-import type { Host, Topology } from '../topology.js'
+import { hostsWith, type Host, type Topology } from '../topology.js'
 import { apiEndpointOf } from './api.js'
-import { certificateFilesOf, getCommand, ownFilesOnly, packagedText, schemeOf, unitFileOf } from './daemon.js'
-import type { Daemon, ServiceFile } from './daemon.js'
+import {
+  certificateFilesOf,
+  getCommand,
+  ownFilesOnly,
+  packagedText,
+  schemeOf,
+  unitFileOf,
+  type Daemon,
+  type ServiceFile,
+} from './daemon.js'
 
 /** Without TLS, nothing listens beyond loopback. */
 const endpointOf = ({ address }: Host, { tls }: Topology, port: number): string =>

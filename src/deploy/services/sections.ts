@@ -2,8 +2,7 @@
 import { parseDurationMs } from '../../config/units.js'
 import { apiPort, ports, tidbPorts } from '../layout.js'
 import { keyspaceText } from '../topology-grants.js'
-import { expected, listOf, text } from '../topology-reader.js'
-import type { Expected, Reader, Settings } from '../topology-reader.js'
+import { expected, listOf, text, type Expected, type Reader, type Settings } from '../topology-reader.js'
 
 export interface MonitorSection {
   readonly port: number
@@ -88,10 +87,8 @@ const httpUrl = text(
 )
 
 export function readMonitor(reader: Reader): MonitorSection {
-  const [port, exporterPort] = [
-    reader.take('monitor.port', expected.port) ?? 9090,
-    reader.take('monitor.exporter-port', expected.port) ?? 9100,
-  ]
+  const port = reader.take('monitor.port', expected.port) ?? 9090
+  const exporterPort = reader.take('monitor.exporter-port', expected.port) ?? 9100
   const taken: number[] = [ports.pd, ports.node, tidbPorts, { apiPort }].flatMap(group => Object.values(group))
   if (port === exporterPort || [port, exporterPort].some(one => one < 1_024 || taken.includes(one)))
     reader.report('monitor.port and monitor.exporter-port must be two ports from 1024 on that no other service uses')

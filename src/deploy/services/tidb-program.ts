@@ -120,7 +120,8 @@ export async function chooseProgram(
 
 /** Copies the program to PATH.new. */
 export async function uploadProgram({ world }: StepContext, host: Host, program: TidbProgram): Promise<void> {
-  const [path, target] = [await program.path(), `${tidbPaths.program}.new`]
+  const path = await program.path()
+  const target = `${tidbPaths.program}.new`
   const { sha256 } = await inspect(path)
   const command =
     `umask 022 && mkdir -p ${posix.dirname(target)} && cat > ${target} && ` +
@@ -139,10 +140,8 @@ export function checkScript(
   program: TidbProgram | undefined,
   marker: string,
 ): string {
-  const [server, config] = [
-    `${tidbPaths.program}${program ? '.new' : ''}`,
-    `${tidbPaths.config}${hasNewConfig ? '.new' : ''}`,
-  ]
+  const server = `${tidbPaths.program}${program ? '.new' : ''}`
+  const config = `${tidbPaths.config}${hasNewConfig ? '.new' : ''}`
   const withoutStack = String.raw`head -n 3 | sed 's/.*\[error="//; s/"] \[stack=.*//' | cut -c 1-400`
   const check = `result=$(cd / && runuser -u ${user} -- ${server} --config ${config} --config-strict -V 2>&1) ||
   { echo 'TiDB does not accept its configuration:'; printf '%s\\n' "$result" | ${withoutStack}; exit 1; } >&2`

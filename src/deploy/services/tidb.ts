@@ -6,11 +6,17 @@
  * locks root before the port opens.
  */
 import { addonCertificatePaths, addonNames, tidbPorts, withPort } from '../layout.js'
-import { header, pdAddresses, tidbCallers, toml } from '../render.js'
-import type { Credentials } from '../render.js'
+import { header, pdAddresses, tidbCallers, toml, type Credentials } from '../render.js'
 import type { Host, Settings, Topology } from '../topology.js'
-import { certificateFilesOf, hostNode, ownFilesOnly, packagedText, schemeOf, unitFileOf } from './daemon.js'
-import type { Daemon } from './daemon.js'
+import {
+  certificateFilesOf,
+  hostNode,
+  ownFilesOnly,
+  packagedText,
+  schemeOf,
+  unitFileOf,
+  type Daemon,
+} from './daemon.js'
 
 const name = addonNames.tidb
 

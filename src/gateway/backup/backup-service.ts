@@ -2,10 +2,8 @@
 import { assert } from '../../common/assert.js'
 import { compareBytes, emptyBytes, equalBytes, toHex } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import { isRegionError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
+import { isRegionError, type ServerError } from '../../common/errors.js'
+import { type KeyRange, isBeforeEnd } from '../../common/keys/key-range.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
 import type { StoreId, Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
@@ -24,8 +22,7 @@ import type { V1Keys } from '../keys/v1-keys.js'
 import { lockOut } from '../kv/key-errors.js'
 import { reasonOf, refuse, Refused, regionErrorOut } from '../kv/region-errors.js'
 import type { ExportedSet, Exports } from './api.js'
-import { backupKeysOf } from './backup-keys.js'
-import type { BackupKeys, ClientRange } from './backup-keys.js'
+import { backupKeysOf, type BackupKeys, type ClientRange } from './backup-keys.js'
 import { cipherKeyOf } from '../../kvproto/backup/cipher.js'
 import { openBackend } from './locations.js'
 import type { ExternalStorage, ExternalStorages } from '../../kvproto/backup/storage.js'
@@ -314,7 +311,8 @@ interface Saved {
 
 /** @param peers  in key order */
 function firstEndingAfter(peers: readonly PeerInfo[], key: Uint8Array): number {
-  let [low, high] = [0, peers.length]
+  let low = 0
+  let high = peers.length
   while (low < high) {
     const middle = (low + high) >> 1
     if (isBeforeEnd(key, peers[middle]!.region.endKey)) high = middle

@@ -2,8 +2,7 @@
 import { assert } from '../../common/assert.js'
 import { compareBytes, concatBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import { overQuota } from '../../common/flow/quota.js'
-import type { Share } from '../../common/flow/quota.js'
+import { overQuota, type Share } from '../../common/flow/quota.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import type {
@@ -15,18 +14,13 @@ import type {
   SubscribeRequest,
   Subscription,
 } from '../../txn/stream/api.js'
-import { KvAPI, LogType, OpType } from '../../kvproto/generated/cdcpb.js'
-import type { ChangeDataRequest } from '../../kvproto/generated/cdcpb.js'
-import { CallError, decoded, Status } from '../grpc/call.js'
-import type { MessageReceiver, MessageStream } from '../grpc/call.js'
+import { KvAPI, LogType, OpType, type ChangeDataRequest } from '../../kvproto/generated/cdcpb.js'
+import { CallError, decoded, Status, type MessageReceiver, type MessageStream } from '../grpc/call.js'
 import { codecOf } from '../../kvproto/proto-codec.js'
 import type { FeedConsumers } from './feed-consumers.js'
-import { busyError, feedErrorOut, finalError } from './feed-errors.js'
-import type { FeedError } from './feed-errors.js'
-import { clientBounds } from './feed-keys.js'
-import type { FeedKeys } from './feed-keys.js'
-import { FeedOutput } from './feed-output.js'
-import type { Target } from './feed-output.js'
+import { busyError, feedErrorOut, finalError, type FeedError } from './feed-errors.js'
+import { clientBounds, type FeedKeys } from './feed-keys.js'
+import { FeedOutput, type Target } from './feed-output.js'
 
 /** What the calls of one port share. */
 export interface FeedPort {
@@ -160,7 +154,8 @@ export class FeedCall implements MessageReceiver, ChangeConsumer<Followed> {
   }
 
   #refusalOf({ header, kvApi, regionId, requestId }: ChangeDataRequest, isOld: boolean): FeedError | undefined {
-    const [current, request] = [this.#port.clusterId(), header?.clusterId ?? 0n]
+    const current = this.#port.clusterId()
+    const request = header?.clusterId ?? 0n
     if (!isOld && request !== current) return { clusterIdMismatch: { current, request } }
     if (kvApi === KvAPI.RawKV)
       return finalError('raw keys have no change feed, because they have no timestamps. Use transactional keys')

@@ -1,6 +1,5 @@
 /** What the change feeds of a store's gRPC ports share: quotas, the unread bytes of each connection, and metrics. */
-import { Quota } from '../../common/flow/quota.js'
-import type { Client, Share } from '../../common/flow/quota.js'
+import { Quota, type Client, type Share } from '../../common/flow/quota.js'
 
 export interface FeedLimits {
   /** The Java clients open a stream for each region. */
@@ -82,7 +81,8 @@ export class FeedConsumers {
   }
 
   metrics(): Record<string, number> {
-    let [unreadBytes, paused] = [0, 0]
+    let unreadBytes = 0
+    let paused = 0
     for (const connection of this.#connections.values()) {
       unreadBytes += connection.unreadBytes
       for (const { isPaused } of connection.streams) paused += Number(isPaused)

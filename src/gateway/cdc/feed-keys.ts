@@ -34,7 +34,8 @@ export const v2FeedKeys = (hiddenKeys: () => V1Keys | undefined): FeedKeys => ({
     return { start: parts[0]?.start ?? range.end, end: parts.at(-1)?.end ?? range.end }
   },
   clientKey: engineKey => {
-    const [key, hidden] = [userKey(engineKey), hiddenKeys()]
+    const key = userKey(engineKey)
+    const hidden = hiddenKeys()
     return hidden !== undefined && startsWith(key, hidden.raw(emptyBytes)) ? undefined : key
   },
 })
@@ -57,7 +58,8 @@ export function clientBounds(
   endKey: Uint8Array,
   mayBeUnencoded: boolean,
 ): readonly [start: Uint8Array, end: Uint8Array] {
-  const [start, end] = [decodedBound(startKey), decodedBound(endKey)]
+  const start = decodedBound(startKey)
+  const end = decodedBound(endKey)
   if (start !== undefined && end !== undefined) return [start, end]
   return mayBeUnencoded ? [startKey, endKey] : [emptyBytes, emptyBytes]
 }

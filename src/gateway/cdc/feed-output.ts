@@ -3,10 +3,8 @@ import { assert } from '../../common/assert.js'
 import type { Env, Timer } from '../../common/env.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import type { ChangeDataEvent, Event, Row } from '../../kvproto/generated/cdcpb.js'
-import { messageOverheadBytes } from '../grpc/call.js'
-import type { MessageStream } from '../grpc/call.js'
-import { codecOf } from '../../kvproto/proto-codec.js'
-import type { Sent } from '../../kvproto/proto-codec.js'
+import { messageOverheadBytes, type MessageStream } from '../grpc/call.js'
+import { codecOf, type Sent } from '../../kvproto/proto-codec.js'
 import type { FeedConnection, FeedConsumers, FeedFlow } from './feed-consumers.js'
 import type { FeedError } from './feed-errors.js'
 
@@ -171,7 +169,8 @@ export class FeedOutput implements FeedFlow {
 
   #flushEvents(): void {
     if (this.#events.length === 0) return
-    const [events, bytes] = [this.#events, this.#eventBytes]
+    const events = this.#events
+    const bytes = this.#eventBytes
     this.#events = []
     this.#eventBytes = 0
     this.#last = undefined

@@ -2,12 +2,10 @@
 import type { Env } from '../../common/env.js'
 import { overQuota } from '../../common/flow/quota.js'
 import type { ChangeDataService } from '../../kvproto/generated/cdcpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { EncodedHandler, MessageStream } from '../grpc/call.js'
+import { CallError, Status, type EncodedHandler, type MessageStream } from '../grpc/call.js'
 import type { MethodTable } from '../grpc/method-table.js'
 import type { V1Keys } from '../keys/v1-keys.js'
-import { FeedCall } from './feed-call.js'
-import type { FeedPort } from './feed-call.js'
+import { FeedCall, type FeedPort } from './feed-call.js'
 import { v1FeedKeys, v2FeedKeys } from './feed-keys.js'
 
 export type FeedSource = Pick<FeedPort, 'changes' | 'consumers'>

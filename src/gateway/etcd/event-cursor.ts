@@ -1,5 +1,4 @@
-import { isInSpan, liveOf, sizeOf } from '../../pd/api.js'
-import type { EtcdMember, KeyValue, Span } from '../../pd/api.js'
+import { isInSpan, liveOf, sizeOf, type EtcdMember, type KeyValue, type Span } from '../../pd/api.js'
 import { EventType } from '../../kvproto/generated/etcdserverpb.js'
 import type { CallContext } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'

@@ -2,15 +2,12 @@
 import { prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { deleteOp, etcdFailures, putOp, readKeys, spanOf } from '../../pd/api.js'
 import { EventType as EtcdEvent } from '../../kvproto/generated/etcdserverpb.js'
-import { ErrorType, EventType } from '../../kvproto/generated/pdpb.js'
-import type { GlobalConfigItem, PDService } from '../../kvproto/generated/pdpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
+import { ErrorType, EventType, type GlobalConfigItem, type PDService } from '../../kvproto/generated/pdpb.js'
+import { CallError, Status, type StreamCalls, type UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { refusedHeader } from '../pd/pd-calls.js'
 import type { EtcdAccess } from './etcd-access.js'
-import { EventCursor, streamEvents } from './event-cursor.js'
-import type { WatchEvent } from './event-cursor.js'
+import { EventCursor, streamEvents, type WatchEvent } from './event-cursor.js'
 
 const defaultPath = '/global/config/'
 const namesMax = 1_024

@@ -1,9 +1,17 @@
 import { equalBytes, utf8 } from '../../common/encoding/bytes.js'
-import { deleteKeys, putKey, putOp, readKeys, sizeOf } from '../../pd/api.js'
-import type { KeyValue, RangeResponse, ResponseOp, TxnResponse } from '../../pd/api.js'
+import {
+  deleteKeys,
+  putKey,
+  putOp,
+  readKeys,
+  sizeOf,
+  type KeyValue,
+  type RangeResponse,
+  type ResponseOp,
+  type TxnResponse,
+} from '../../pd/api.js'
 import type { KVService, RangeRequest, TxnRequest } from '../../kvproto/generated/etcdserverpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { Caller, UnaryCalls } from '../grpc/call.js'
+import { CallError, Status, type Caller, type UnaryCalls } from '../grpc/call.js'
 import { safePointIn, savedSafePoint, savedSafePointKey } from '../pd/pd-safe-points.js'
 import type { EtcdAccess, EtcdOptions } from './etcd-access.js'
 import { isPlainPut, saveCopy } from './store-copies.js'

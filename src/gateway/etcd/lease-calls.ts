@@ -12,7 +12,8 @@ export function leaseCalls(access: EtcdAccess): UnaryCalls<LeaseService> {
   return {
     LeaseGrant: access.serve(async ({ ID, TTL }) => {
       if (TTL > etcdLimits.leaseTtlSecondsMax) throw new EtcdError(etcdFailures.leaseTtlTooLarge)
-      const [id, ttlSeconds] = [ID === 0n ? newId() : ID, Math.max(Number(TTL), etcdLimits.leaseTtlSecondsMin)]
+      const id = ID === 0n ? newId() : ID
+      const ttlSeconds = Math.max(Number(TTL), etcdLimits.leaseTtlSecondsMin)
       const { revision } = await etcd.propose({ kind: 'grant', id, ttlSeconds })
       return { header: access.header(revision), ID: id, TTL: BigInt(ttlSeconds) }
     }),
@@ -21,7 +22,8 @@ export function leaseCalls(access: EtcdAccess): UnaryCalls<LeaseService> {
     })),
     LeaseTimeToLive: access.serve(async ({ ID, keys }) => {
       await etcd.sync()
-      const [header, lease] = [access.header(), etcd.state.leases.get(ID)]
+      const header = access.header()
+      const lease = etcd.state.leases.get(ID)
       if (lease === undefined) return { header, ID, TTL: -1n }
       return {
         header,
@@ -42,7 +44,8 @@ export function leaseCalls(access: EtcdAccess): UnaryCalls<LeaseService> {
 export const leaseStreams = (access: EtcdAccess): StreamCalls<LeaseService> => ({
   LeaseKeepAlive: access.serve(async stream => {
     const renew = access.serve((id: bigint) => access.etcd.propose({ kind: 'renew', id }))
-    let [responded, renewing] = [Promise.resolve(), 0]
+    let responded = Promise.resolve()
+    let renewing = 0
     for await (const { ID } of stream) {
       responded = Promise.all([renew(ID), responded])
         .then(async ([{ revision, ttlSeconds = 0 }]) => {

@@ -5,8 +5,7 @@ import { taskPrefix, taskPrefixBytes } from '../../logbackup/etcd-keys.js'
 import { decodeTask } from '../../logbackup/task-info.js'
 import type { PutRequest, RequestOp } from '../../pd/api.js'
 import { admit } from '../backup/locations.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { CallContext } from '../grpc/call.js'
+import { CallError, Status, type CallContext } from '../grpc/call.js'
 
 export interface TaskRules {
   /** Whether `security.tidb-hosts` lists an IP address. Default: it lists none. */

@@ -1,6 +1,10 @@
 import { deleteKeys, etcdFailures, putKey, putOp, readKeys, spanOf } from '../../pd/api.js'
-import { ErrorType } from '../../kvproto/generated/meta_storagepb.js'
-import type { GetRequest, MetaStorageService, ResponseHeader } from '../../kvproto/generated/meta_storagepb.js'
+import {
+  ErrorType,
+  type GetRequest,
+  type MetaStorageService,
+  type ResponseHeader,
+} from '../../kvproto/generated/meta_storagepb.js'
 import type { StreamCalls, UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { checkCluster } from '../pd/pd-calls.js'

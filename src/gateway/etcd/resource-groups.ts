@@ -2,12 +2,10 @@
 import { groupPriority } from '../../meta/resource-control.js'
 import { prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import { deleteKeys, putKey, putKeyIfPresent, readKeys } from '../../pd/api.js'
-import { GroupMode } from '../../kvproto/generated/resource_manager.js'
-import type { ResourceGroup, ResourceManagerService } from '../../kvproto/generated/resource_manager.js'
+import { GroupMode, type ResourceGroup, type ResourceManagerService } from '../../kvproto/generated/resource_manager.js'
 import { groupKeyPrefix } from '../../kvproto/group-settings.js'
 import { defaultGroup, groupCodec, groupsIn } from '../../kvproto/resource-groups.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { UnaryCalls } from '../grpc/call.js'
+import { CallError, Status, type UnaryCalls } from '../grpc/call.js'
 import type { EtcdAccess } from './etcd-access.js'
 
 const nameLengthMax = 32

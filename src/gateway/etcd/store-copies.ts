@@ -5,10 +5,8 @@
 import { equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { readU64, writeU64 } from '../../common/keys/ts-codec.js'
-import { spanOf } from '../../pd/api.js'
-import type { EtcdMember, PutRequest } from '../../pd/api.js'
-import { etcdKeyBytesMax } from '../pd/metadata-store.js'
-import type { MetadataStore } from '../pd/metadata-store.js'
+import { spanOf, type EtcdMember, type PutRequest } from '../../pd/api.js'
+import { etcdKeyBytesMax, type MetadataStore } from '../pd/metadata-store.js'
 
 export interface CopyPorts {
   readonly env: Env
@@ -60,7 +58,8 @@ export async function saveCopy(options: CopyPorts, key: Uint8Array, revision: bi
 /** Other calls also change and delete keys that have a copy. Those changes reach the copies within a minute, until the member stops. */
 export function keepCopiesCurrent(options: CopyPorts): void {
   const { env, etcd } = options
-  let [sweptRevision, dueAtMs] = [0n, env.clock.monotonicMs() + sweepIntervalMs]
+  let sweptRevision = 0n
+  let dueAtMs = env.clock.monotonicMs() + sweepIntervalMs
   etcd.subscribe(() => {
     const {
       isImported,

@@ -1,15 +1,21 @@
 /** What a client may see of the definitions of log backup tasks. Their credentials and keys are only for those who may write them. */
 import { emptyBytes, prefixEnd, startsWith } from '../../common/encoding/bytes.js'
 import { taskPrefix, taskPrefixBytes } from '../../logbackup/etcd-keys.js'
-import { CompareTarget, SortTarget, spanOf } from '../../pd/api.js'
-import type { KeyRange, KeyValue, RequestOp, ResponseOp } from '../../pd/api.js'
+import {
+  CompareTarget,
+  SortTarget,
+  spanOf,
+  type KeyRange,
+  type KeyValue,
+  type RequestOp,
+  type ResponseOp,
+} from '../../pd/api.js'
 import type { StreamBackupTaskInfo } from '../../kvproto/generated/backup.js'
 import { codecOf } from '../../kvproto/proto-codec.js'
 import { ignore } from '../../common/assert.js'
 import { isFromLoopback, isProxied } from '../../transport/auth/loopback.js'
 import { hostOfClient } from '../backup/locations.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { CallContext } from '../grpc/call.js'
+import { CallError, Status, type CallContext } from '../grpc/call.js'
 import type { TaskRules } from './log-tasks.js'
 
 const infoCodec = codecOf<StreamBackupTaskInfo>('backup.StreamBackupTaskInfo')
@@ -65,7 +71,8 @@ export class TaskView {
     const call = this.#call
     if (call === undefined) return true
     if (call.identity !== undefined) return call.identity.role === 'admin'
-    const [host, hasHeader] = [hostOfClient(call), (name: string): boolean => call.metadata(name) !== undefined]
+    const host = hostOfClient(call)
+    const hasHeader = (name: string): boolean => call.metadata(name) !== undefined
     return isFromLoopback(host, hasHeader) || (!isProxied(hasHeader) && this.#rules.isTidbHost?.(host) === true)
   }
 

@@ -8,8 +8,7 @@ import type {
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { unlimited } from '../../kvproto/group-settings.js'
 import type { Responses } from '../../wire/messages.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { StreamCalls } from '../grpc/call.js'
+import { CallError, Status, type StreamCalls } from '../grpc/call.js'
 import { callErrorOf } from '../pd/pd-calls.js'
 
 type Grant = Responses['AcquireTokens']['grants'][number]

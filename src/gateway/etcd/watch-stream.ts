@@ -1,18 +1,17 @@
 import { overQuota, Quota } from '../../common/flow/quota.js'
 import { spanOf } from '../../pd/api.js'
-import { EventType, FilterType } from '../../kvproto/generated/etcdserverpb.js'
-import type {
-  WatchCreateRequest,
-  WatchRequest,
-  WatchResponse,
-  WatchService,
+import {
+  EventType,
+  FilterType,
+  type WatchCreateRequest,
+  type WatchRequest,
+  type WatchResponse,
+  type WatchService,
 } from '../../kvproto/generated/etcdserverpb.js'
 import type { BidiStream, StreamCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { requiresLeader } from './etcd-access.js'
-import type { EtcdAccess } from './etcd-access.js'
-import { batchBytes, EventCursor, eventBytes } from './event-cursor.js'
-import type { WatchEvent } from './event-cursor.js'
+import { requiresLeader, type EtcdAccess } from './etcd-access.js'
+import { batchBytes, EventCursor, eventBytes, type WatchEvent } from './event-cursor.js'
 
 export const watchLimits = {
   /** The most watchers on all streams of one listener together. */

@@ -1,19 +1,22 @@
-import { connect, constants } from 'node:http2'
-import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2'
+import {
+  connect,
+  constants,
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+} from 'node:http2'
 import { connect as connectTcp, isIP } from 'node:net'
 import { PassThrough } from 'node:stream'
-import { connect as connectTls } from 'node:tls'
-import type { ConnectionOptions, TLSSocket } from 'node:tls'
+import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import type { Env, Timer } from '../../common/env.js'
-import { overQuota, Quota } from '../../common/flow/quota.js'
-import type { Client } from '../../common/flow/quota.js'
+import { overQuota, Quota, type Client } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
 import { NameResolver } from '../../transport/sockets/name-resolver.js'
 import { NamedDial, dialErrorText } from '../../transport/sockets/named-dial.js'
 import { CallError, Status } from './call.js'
 import { endStream } from './http2-call.js'
-import { packFields } from './http2-stream.js'
-import type { Fields, Http2Stream, StreamListener } from './http2-stream.js'
+import { packFields, type Fields, type Http2Stream, type StreamListener } from './http2-stream.js'
 import { keepAlive } from './keep-alive.js'
 
 /** A client that cannot reach a store sends the call to another one, with the first one's address in this header. */
@@ -139,11 +142,9 @@ export class Forwarder {
     const known = this.#sessions.get(address)
     if (known !== undefined && !known.session.closed && !known.session.destroyed) return known
     const colon = address.lastIndexOf(':')
-    const [host, port, tls] = [
-      address.slice(0, colon).replace(/^\[|\]$/g, ''),
-      Number(address.slice(colon + 1)),
-      this.#tls,
-    ]
+    const host = address.slice(0, colon).replace(/^\[|\]$/g, '')
+    const port = Number(address.slice(colon + 1))
+    const tls = this.#tls
     let timer: Timer | undefined
     const awaitSettings = (): void => {
       timer = this.#env.setTimer(connectMsMax, () => {

@@ -3,24 +3,19 @@ import type { Env } from '../../common/env.js'
 import { limits } from '../../common/flow/limits.js'
 import type { Client } from '../../common/flow/quota.js'
 import { identityOf } from '../../common/roles.js'
-import { ServingStatus } from '../../kvproto/generated/grpc.js'
-import type { HealthService } from '../../kvproto/generated/grpc.js'
+import { ServingStatus, type HealthService } from '../../kvproto/generated/grpc.js'
 import { methodDenial } from '../tenant-rules.js'
 import { CallError, Status } from './call.js'
-import { callerOf, forwardedHostHeader, Forwarder } from './forwarder.js'
-import type { ForwarderTls } from './forwarder.js'
-import { endStream, Http2Call } from './http2-call.js'
-import type { CallConnection } from './http2-call.js'
+import { callerOf, forwardedHostHeader, Forwarder, type ForwarderTls } from './forwarder.js'
+import { endStream, Http2Call, type CallConnection } from './http2-call.js'
 import { Http2Connection } from './http2-connection.js'
-import { packFields } from './http2-stream.js'
-import type { Fields, Http2Stream } from './http2-stream.js'
+import { packFields, type Fields, type Http2Stream } from './http2-stream.js'
 import { keepAlive } from './keep-alive.js'
 import type { RequestBudgets } from './message-reader.js'
 import { MethodTable } from './method-table.js'
 import { RequestBudget } from './request-budget.js'
 import { ResponseBudget } from './response-budget.js'
-import { StreamBudgets, StreamMemory } from './stream-memory.js'
-import type { StreamLimits } from './stream-memory.js'
+import { StreamBudgets, StreamMemory, type StreamLimits } from './stream-memory.js'
 
 export { CallError, Status } from './call.js'
 export type { Caller, StreamCalls, UnaryCalls } from './call.js'
@@ -82,12 +77,10 @@ export class GrpcServer extends MethodTable {
   accept(socket: Socket): void {
     if (this.#isClosed || socket.destroyed) return void socket.destroy()
     const remote = `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`
-    const [identity, disconnect] = [
-      identityOf(socket),
-      (): void => {
-        http2.close()
-      },
-    ]
+    const identity = identityOf(socket)
+    const disconnect = (): void => {
+      http2.close()
+    }
     const responses = this.responses.open({ remote, identity }, disconnect, () => http2.bytesWritten)
     const connection = { env: this.#env, remote, identity, requests: this.requests, responses }
     const http2: Http2Connection = new Http2Connection(socket, {

@@ -3,8 +3,7 @@ import { InFlightMap } from '../../common/flow/in-flight.js'
 import type { Socket } from 'node:net'
 import { addon } from '../../engine/native.js'
 import { descriptorOf, detachDescriptor, readInto } from '../../transport/sockets/descriptor.js'
-import { Http2Stream, unpackFields } from './http2-stream.js'
-import type { Fields } from './http2-stream.js'
+import { Http2Stream, unpackFields, type Fields } from './http2-stream.js'
 
 /** See "HTTP/2 events" in native/LAYOUT.md. */
 const Event = { request: 0, data: 1, halfClosed: 2, written: 3, streamClosed: 4, output: 5, closed: 6 } as const

@@ -47,7 +47,8 @@ export function unpackFields(packed: string): Fields {
   const fields = new Map<string, string>()
   const parts = packed.split('\0')
   for (let at = 0; at + 1 < parts.length; at += 2) {
-    const [name, value] = [parts[at]!, parts[at + 1]!]
+    const name = parts[at]!
+    const value = parts[at + 1]!
     const earlier = fields.get(name)
     fields.set(name, earlier === undefined ? value : `${earlier}, ${value}`)
   }

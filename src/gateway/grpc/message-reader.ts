@@ -1,9 +1,7 @@
-import { createGunzip, createInflate, gunzipSync, inflateSync } from 'node:zlib'
-import type { Gunzip, Inflate } from 'node:zlib'
+import { createGunzip, createInflate, gunzipSync, inflateSync, type Gunzip, type Inflate } from 'node:zlib'
 import { limits } from '../../common/flow/limits.js'
 import { CallError, Status } from './call.js'
-import { smallMessageBytes } from './request-budget.js'
-import type { BudgetedCall, RequestBudget } from './request-budget.js'
+import { smallMessageBytes, type BudgetedCall, type RequestBudget } from './request-budget.js'
 
 /** A compression flag and a 32-bit length. */
 const prefixBytes = 5

@@ -4,10 +4,8 @@ import { requestBytesMaxOf } from '../kv/large-requests.js'
 import { methodAt } from '../methods.js'
 import { methodFor } from '../tenant-rules.js'
 import type { EncodedHandler, StreamCalls, UnaryCalls } from './call.js'
-import { methodsOf } from '../../kvproto/proto-codec.js'
-import type { Method } from '../../kvproto/proto-codec.js'
-import { serveStream, serveUnary } from './typed-calls.js'
-import type { StreamHandler, UnaryHandler } from './typed-calls.js'
+import { methodsOf, type Method } from '../../kvproto/proto-codec.js'
+import { serveStream, serveUnary, type StreamHandler, type UnaryHandler } from './typed-calls.js'
 import { counting } from './value-count.js'
 
 /** The handlers of a gRPC server by path. It knows nothing of HTTP/2, so the simulator can serve it too. */

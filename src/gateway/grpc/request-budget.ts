@@ -1,6 +1,5 @@
 import type { Clock } from '../../common/env.js'
-import { holderOf, isLimited } from '../../common/flow/quota.js'
-import type { Client } from '../../common/flow/quota.js'
+import { holderOf, isLimited, type Client } from '../../common/flow/quota.js'
 import { CallError, Status } from './call.js'
 
 /** Messages up to this size may use the last quarter of a budget, so that large ones cannot lock them out. */

@@ -1,7 +1,6 @@
 import type { Env, Timer } from '../../common/env.js'
 import { keptRateUntil } from '../../common/flow/minimum-rate.js'
-import { shareOf } from '../../common/flow/quota.js'
-import type { Client, Share } from '../../common/flow/quota.js'
+import { shareOf, type Client, type Share } from '../../common/flow/quota.js'
 import { ResponseMemory } from '../../transport/memory/response-memory.js'
 import { defaultGrpcMemory } from './memory-limits.js'
 

@@ -3,8 +3,7 @@
  * follow each other, so each part is encoded by itself, and the client receives all of them as one message.
  */
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { CallError, Status } from './call.js'
-import type { CallContext } from './call.js'
+import { CallError, Status, type CallContext } from './call.js'
 
 /** It should wait for input between large parts. If it returns a response, that replaces all parts. */
 export type Parts<Response> = AsyncGenerator<Sent<Response>, Sent<Response> | undefined>

@@ -1,11 +1,9 @@
 import type { Clock } from '../../common/env.js'
-import { isLimited, overQuota, Quota } from '../../common/flow/quota.js'
-import type { Client, Share } from '../../common/flow/quota.js'
+import { isLimited, overQuota, Quota, type Client, type Share } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
 import { CallError, Status } from './call.js'
 import type { Http2Stream, StreamAccount } from './http2-stream.js'
-import { RequestBudget } from './request-budget.js'
-import type { BudgetedCall } from './request-budget.js'
+import { RequestBudget, type BudgetedCall } from './request-budget.js'
 
 /** The objects of one call, here and in libnghttp2, with a short request. */
 const callBytes = 4 << 10

@@ -1,7 +1,15 @@
 /** Runs the typed handlers of call.ts on streams of encoded messages. */
 import type { Clock } from '../../common/env.js'
-import { CallError, decoded, messageOverheadBytes, Status } from './call.js'
-import type { BidiStream, Caller, MessageReceiver, MessageStream } from './call.js'
+import {
+  CallError,
+  decoded,
+  messageOverheadBytes,
+  Status,
+  type BidiStream,
+  type Caller,
+  type MessageReceiver,
+  type MessageStream,
+} from './call.js'
 import type { Method, Sent } from '../../kvproto/proto-codec.js'
 import { encodeParts, partsOf } from './response-parts.js'
 
@@ -15,7 +23,8 @@ const noRequest = (): CallError =>
   new CallError(Status.INVALID_ARGUMENT, 'the call has no request message: send exactly one')
 
 /** A shorter message is covered by the memory that is counted for its call, and a longer one by the request budget. */
-const [shortBytesMax, frameBytesMax] = [1 << 10, 16 << 10]
+const shortBytesMax = 1 << 10
+const frameBytesMax = 16 << 10
 
 /** A message that arrived in one piece is a view, and would keep all input of its event-loop iteration alive. */
 function detached(message: Buffer): Buffer {

@@ -11,15 +11,13 @@ import { openBackend } from '../backup/locations.js'
 import type { DownloadOptions, ExternalStorage } from '../../kvproto/backup/storage.js'
 import type * as pb from '../../kvproto/generated/import_sstpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { Caller } from '../grpc/call.js'
+import { CallError, Status, type Caller } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { hasSibling } from './backup-files.js'
 import { fileIdOf } from './file-ids.js'
-import { awaited, exhausted, stagingFailure, stagingOf } from './staging.js'
-import type { ImportPorts, Upload } from './staging.js'
+import { awaited, exhausted, stagingFailure, stagingOf, type ImportPorts, type Upload } from './staging.js'
 
 const runningMax = 8
 /** The limit on waiting downloads. BR sends up to 128 at a time by default. */

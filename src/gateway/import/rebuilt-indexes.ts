@@ -9,8 +9,7 @@
 import { isObject } from '../../common/encoding/json.js'
 import type { Row } from '../../common/encoding/rows.js'
 import { isCommitKind, ReplayKind } from '../../meta/files/replayed-rows.js'
-import { hashFieldOf, objectOf, TidbMeta } from '../../logbackup/store/tidb-meta.js'
-import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
+import { hashFieldOf, objectOf, TidbMeta, type TxnPages } from '../../logbackup/store/tidb-meta.js'
 import { tidbCodecOf } from '../../logbackup/store/task-keys.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { refuse, Refused } from '../kv/region-errors.js'
@@ -49,7 +48,8 @@ export class RebuiltTables {
   static async read(meta: TidbMeta): Promise<RebuiltTables> {
     // Jobs and tables get their ids from one counter. The jobs of an unfinished run do not count, so that BR can resume it.
     const [runId = Infinity] = await meta.tableIds(checkpoint.database, [checkpoint.table])
-    const [tables, withDrop] = [new RebuiltTables(), new Set<unknown>()]
+    const tables = new RebuiltTables()
+    const withDrop = new Set<unknown>()
     for await (const job of meta.objects('DDLJobHistory')) {
       const { id, type, schema_id: schemaId, table_id: tableId, schema_name: schema, table_name: table } = job
       if (Number(id) > runId) break

@@ -1,5 +1,4 @@
-import { PackedRows, rowHeaderBytes } from '../../common/encoding/rows.js'
-import type { Row } from '../../common/encoding/rows.js'
+import { PackedRows, rowHeaderBytes, type Row } from '../../common/encoding/rows.js'
 import { replayBytesAim, replayRowsMax } from '../../meta/files/replayed-rows.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { Caller } from '../grpc/call.js'

@@ -1,8 +1,7 @@
 /** The rows of a RawWrite stream, or of a Write stream to an in-memory store, on their way into a staged file. */
 import { compareBytes, emptyBytes, startsWith, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { PackedRows } from '../../common/encoding/rows.js'
-import type { Row } from '../../common/encoding/rows.js'
+import { PackedRows, type Row } from '../../common/encoding/rows.js'
 import { stagedRowLimits } from '../../meta/files/staged-rows.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { keyspaceOf, storedValue, wirePrefixBytes } from '../../rawkv/codec.js'

@@ -1,6 +1,5 @@
 /** What ImportSST needs of a store beside its request handlers. */
-import { isRegionError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isRegionError, type ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import type { Result } from '../../common/result.js'
 import type { WriteBatches, WrittenRows } from '../../meta/files/staged-rows.js'

@@ -8,8 +8,7 @@ import { importCodecOf } from '../keys/import-keys.js'
 import { refuse, Refused } from '../kv/region-errors.js'
 import type { StoreCalls } from '../kv/store-calls.js'
 import { fileIdOf } from './file-ids.js'
-import { awaited } from './staging.js'
-import type { Staging, Upload } from './staging.js'
+import { awaited, type Staging, type Upload } from './staging.js'
 
 /** The size of one job for the native thread. Lightning sends batches of 16 KiB. */
 const bytesMax = 512 << 10

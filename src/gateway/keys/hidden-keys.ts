@@ -44,7 +44,8 @@ export function hiding(handlers: RpcHandlers, hidden: V1Keys, isHiding: () => bo
       return (request, respond, rpc) =>
         reachesHidden(request) && isHiding() ? respond(refusal) : handler(request, respond, rpc)
     }
-    const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
+    const start = keyFieldsOf(name, 'engineStart')[0]
+    const end = keyFieldsOf(name, 'engineEnd')[0]
     // Raw requests need no check in the view with a TTL: it has only raw keys, and no raw range leaves its keyspace.
     // A `control` request, such as GetSafeTs, reads no rows of its range.
     if (hidden.api !== '1' || rowOf(name).work === 'control' || start === undefined || end === undefined) return handler

@@ -1,7 +1,6 @@
 /** Which keys a port serves. See docs/design/key-views.md. */
 import type { StoreMeta } from '../../wire/messages.js'
-import { V1Keys } from './v1-keys.js'
-import type { V1Api } from './v1-keys.js'
+import { V1Keys, type V1Api } from './v1-keys.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../store-labels.js'
 
 /** standard: PD's client port and the stores' default gRPC listeners. extra: `--grpc-addr`, and PD's status port. */

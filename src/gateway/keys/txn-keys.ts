@@ -11,7 +11,8 @@ import { refuse } from '../kv/region-errors.js'
 const txnMode = 0x78
 const prefixBytes = 4
 /** TiDB's meta data and tables: the only keys that clients without keyspaces may have beside those of others. */
-const [tidbMeta, tidbTable] = [0x6d, 0x74]
+const tidbMeta = 0x6d
+const tidbTable = 0x74
 
 export const wrongApiVersion =
   'this port serves API V2: connect with API version V2 (keyspace DEFAULT), or use the PD client port, ' +
@@ -75,7 +76,8 @@ export async function inSizedBatches<Item>(
   run: RunBatch<Item>,
 ): Promise<readonly KeyError[]> {
   for (let from = 0; ;) {
-    let [to, bytes] = [from, 0]
+    let to = from
+    let bytes = 0
     for (; to < items.length && to - from < limits.batchKeysMax; to++) {
       bytes += bytesOf(items[to]!)
       if (bytes > batchBytesMax && to > from) break

@@ -2,28 +2,42 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
 import type { LaneBounds } from '../../common/flow/admission/lane-bounds.js'
 import { limits } from '../../common/flow/limits.js'
-import { encodedResponse, encodeResponses, undeclaredResponse, visitCommands } from './batch-message.js'
-import type { CommandId, CommandResponse, CommandVisitor, UnparsedCommand } from './batch-message.js'
+import {
+  encodedResponse,
+  encodeResponses,
+  undeclaredResponse,
+  visitCommands,
+  type CommandId,
+  type CommandResponse,
+  type CommandVisitor,
+  type UnparsedCommand,
+} from './batch-message.js'
 import type { Context } from '../../kvproto/generated/kvrpcpb.js'
 import type { BatchedRequest, TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { ResponseClaim } from '../grpc/response-budget.js'
-import { decoded, messageOverheadBytes, Status, statusOf } from '../grpc/call.js'
-import type { Caller, EncodedHandler, MessageReceiver, MessageStream, UnaryCalls } from '../grpc/call.js'
+import {
+  decoded,
+  messageOverheadBytes,
+  Status,
+  statusOf,
+  type Caller,
+  type EncodedHandler,
+  type MessageReceiver,
+  type MessageStream,
+  type UnaryCalls,
+} from '../grpc/call.js'
 import { codecOf, firstFieldOf } from '../../kvproto/proto-codec.js'
 import { counting } from '../grpc/value-count.js'
-import { batchedCommands } from '../methods.js'
-import type { Command } from '../methods.js'
+import { batchedCommands, type Command } from '../methods.js'
 import { methodDenial } from '../tenant-rules.js'
 import { requestBytesMaxOf } from './large-requests.js'
-import { CommandQueue } from './command-queue.js'
-import type { CommandOwner, QueuePorts } from './command-queue.js'
+import { CommandQueue, type CommandOwner, type QueuePorts } from './command-queue.js'
 import { DelayedRefusals } from './delayed-refusals.js'
 import type { Done, FastPath } from './fast-path.js'
 import { CommandHints } from './load-hints.js'
 import { Redirects } from './redirects.js'
 import { RefusalBatch } from './refusal-batch.js'
-import { inRegionError } from './store-calls.js'
-import type { WithRegionError } from './store-calls.js'
+import { inRegionError, type WithRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
 

@@ -3,8 +3,7 @@ import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
 import * as fields from '../../kvproto/generated/field-numbers.js'
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
 import { keyspaceMax } from '../../rawkv/codec.js'
-import { batchedCommands } from '../methods.js'
-import type { Command } from '../methods.js'
+import { batchedCommands, type Command } from '../methods.js'
 import { delimited, FastReader, giveUp, unusual, varint } from './fast-reader.js'
 
 /** Field numbers. A command has either one key, or a list of keys or pairs, of which the first counts. */

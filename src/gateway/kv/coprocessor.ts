@@ -3,16 +3,15 @@ import { InFlightSet } from '../../common/flow/in-flight.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { err, ok } from '../../common/result.js'
-import { keyspaceIn } from '../../common/tenant.js'
-import type { Tenant } from '../../common/tenant.js'
+import { keyspaceIn, type Tenant } from '../../common/tenant.js'
 import { shownError, shownKeyError } from '../../wire/tenant-views.js'
-import { rangesMax } from '../../coprocessor/api.js'
-import type {
-  Coprocessor,
-  CoprocessorData,
-  CoprocessorRequest,
-  CoprocessorResult,
-  ExecutionDetails,
+import {
+  rangesMax,
+  type Coprocessor,
+  type CoprocessorData,
+  type CoprocessorRequest,
+  type CoprocessorResult,
+  type ExecutionDetails,
 } from '../../coprocessor/api.js'
 import { describeKeyError } from '../../mvcc/text.js'
 import type { RequestContext } from '../../wire/messages.js'
@@ -24,8 +23,7 @@ import type { Sent } from '../../kvproto/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
 import { checkTimestamp, refuse, Refused } from './region-errors.js'
-import { responseBytesMax, rpcOf, withRefusals } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { responseBytesMax, rpcOf, withRefusals, type StoreCalls } from './store-calls.js'
 import { readTsOf } from '../keys/txn-keys.js'
 import { scanAt } from './txn-reading.js'
 

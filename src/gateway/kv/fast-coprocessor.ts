@@ -21,10 +21,8 @@ import type { Caller } from '../grpc/call.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { readTsOf } from '../keys/txn-keys.js'
 import { checkCoprocessorRequest, coveredRange, deadlineOf } from './coprocessor.js'
-import { delimited, giveUp, varint } from './fast-reader.js'
-import type { FastReader } from './fast-reader.js'
-import { readContext } from './point-requests.js'
-import type { ParsedContext, ScanContext } from './point-requests.js'
+import { delimited, giveUp, varint, type FastReader } from './fast-reader.js'
+import { readContext, type ParsedContext, type ScanContext } from './point-requests.js'
 
 /** The tags of coprocessor.Request and coprocessor.KeyRange. */
 const tags = {

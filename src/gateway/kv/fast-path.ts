@@ -9,19 +9,16 @@
  *
  * It has no checks of its own. It calls those of the general path (request-checks.ts), and leaves it any command that they refuse.
  */
-import { isRegionError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isRegionError, type ServerError } from '../../common/errors.js'
 import { limits } from '../../common/flow/limits.js'
 import type { Coprocessor, CoprocessorRequest } from '../../coprocessor/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext, Requests, Responses } from '../../wire/messages.js'
 import { BatchedRequest } from '../../kvproto/generated/field-numbers.js'
 import { APIVersion } from '../../kvproto/generated/kvrpcpb.js'
-import { CallError, logBug } from '../grpc/call.js'
-import type { Caller } from '../grpc/call.js'
+import { CallError, logBug, type Caller } from '../grpc/call.js'
 import { checkTxnKey } from '../keys/txn-keys.js'
-import { batchedCommands } from '../methods.js'
-import type { Command } from '../methods.js'
+import { batchedCommands, type Command } from '../methods.js'
 import type { CommandResponse } from './batch-message.js'
 import { CallRuns, handedOver } from './coprocessor.js'
 import { FastCoprocessorRequest } from './fast-coprocessor.js'
@@ -38,16 +35,13 @@ import {
   rolledBack,
 } from './fast-responses.js'
 import { scanRequestOf } from './fast-scan.js'
-import { isPointCommand, pointRequestOf, snapshotAt } from './point-requests.js'
-import type { ParsedContext, PointRequest } from './point-requests.js'
+import { isPointCommand, pointRequestOf, snapshotAt, type ParsedContext, type PointRequest } from './point-requests.js'
 import { RefusalResponses, RegionErrorResponses } from './refusal-responses.js'
 import { Refused } from './region-errors.js'
 import { checkCommand } from './request-checks.js'
 import type { RunningRequests } from './running-requests.js'
-import { elapsedNs, retryMsOf, rpcOf } from './store-calls.js'
-import type { StoreCalls, StoreCallsOptions } from './store-calls.js'
-import { TxnRequest } from './txn-requests.js'
-import type { StoredKey } from './txn-requests.js'
+import { elapsedNs, retryMsOf, rpcOf, type StoreCalls, type StoreCallsOptions } from './store-calls.js'
+import { TxnRequest, type StoredKey } from './txn-requests.js'
 
 /**
  * Receives a command's response, or undefined if the general path has to make it.

@@ -1,6 +1,5 @@
 /** Encodes the responses of the fast path, each as a BatchCommandsResponse without an id. */
-import { rowHeaderBytes } from '../../common/encoding/rows.js'
-import type { PackedRows } from '../../common/encoding/rows.js'
+import { rowHeaderBytes, type PackedRows } from '../../common/encoding/rows.js'
 import { readU32 } from '../../common/encoding/u32.js'
 import type { ReadStatistics } from '../../mvcc/read.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -26,7 +25,8 @@ import { BackwardWriter } from '../../kvproto/backward-writer.js'
 import { processNs } from './process-time.js'
 
 /** Upper bounds of the encoding overhead, beyond keys and values: per response, and per key. */
-const [responseBytes, itemBytes] = [112, 32]
+const responseBytes = 112
+const itemBytes = 32
 
 /** A kvrpcpb.ExecDetailsV2, as StoreCalls.execDetails fills it. */
 function details(writer: BackwardWriter, field: number, ns: number, statistics?: ReadStatistics): void {

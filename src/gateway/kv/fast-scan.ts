@@ -1,10 +1,8 @@
 /** The fast path's form of a forward raw scan. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { RawScanRequest } from '../../kvproto/generated/field-numbers.js'
-import { delimited, varint } from './fast-reader.js'
-import type { FastReader } from './fast-reader.js'
-import { readContext } from './point-requests.js'
-import type { ParsedContext } from './point-requests.js'
+import { delimited, varint, type FastReader } from './fast-reader.js'
+import { readContext, type ParsedContext } from './point-requests.js'
 
 export interface ScanRequest extends ParsedContext {
   startKey: Uint8Array

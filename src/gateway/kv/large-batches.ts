@@ -3,8 +3,7 @@ import { limits } from '../../common/flow/limits.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/call.js'
 import { refuse } from './region-errors.js'
-import { withRefusals, inText } from './store-calls.js'
-import type { WithRegionError } from './store-calls.js'
+import { withRefusals, inText, type WithRegionError } from './store-calls.js'
 
 type Commands = UnaryCalls<TikvService>
 type Split = Pick<Commands, 'RawBatchPut' | 'RawBatchDelete' | 'KvCheckSecondaryLocks'>

@@ -4,8 +4,7 @@ import { limits } from '../../common/flow/limits.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { Caller } from '../grpc/call.js'
 import { Refused } from './region-errors.js'
-import { checkResponseBytes } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { checkResponseBytes, type StoreCalls } from './store-calls.js'
 
 type Response = Responses['KvPessimisticLock']
 
@@ -23,7 +22,8 @@ export async function lockInParts(
   caller: Caller,
 ): Promise<Response> {
   const locked: Response['locked'][number][] = []
-  let [count, bytes] = [limits.batchKeysMax as number, 0]
+  let count = limits.batchKeysMax as number
+  let bytes = 0
   do {
     const keys = request.keys.slice(locked.length, locked.length + count)
     let part: Response

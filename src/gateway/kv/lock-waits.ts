@@ -6,8 +6,7 @@ import type { UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { deadlockOut, keyErrorOut } from './key-errors.js'
-import { withRefusals, checkResponseBytes, inText } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inText, type StoreCalls } from './store-calls.js'
 
 /** The longest tag that is kept for a lock wait. TiDB's tags have about 100 bytes. */
 const tagBytesMax = 512
@@ -63,7 +62,8 @@ export const lockWaitCommands = (calls: StoreCalls): Pick<UnaryCalls<TikvService
     const entries = queues
       .filter(({ key }) => codec.contains(key))
       .flatMap(({ key: stored, waiters }) => {
-        const [key, keyHash] = [codec.toClient(stored), hashOf(stored)]
+        const key = codec.toClient(stored)
+        const keyHash = hashOf(stored)
         return waiters.map(({ txn, waitForTxn, waitedMs, tag }) => ({
           txn,
           waitForTxn,

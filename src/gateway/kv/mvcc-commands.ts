@@ -6,8 +6,7 @@ import type { KeyCodec } from '../../common/keys/key-codec.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
 import { endWithin } from '../../common/cluster/region.js'
-import { PackedRows } from '../../common/encoding/rows.js'
-import type { Row } from '../../common/encoding/rows.js'
+import { PackedRows, type Row } from '../../common/encoding/rows.js'
 import { laterTs, readTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { LastChange } from '../../mvcc/last-change.js'
 import { engineKeyOfVersion, userKey } from '../../mvcc/keys.js'
@@ -22,8 +21,7 @@ import type { Sent } from '../../kvproto/proto-codec.js'
 import { txnCodecOf } from '../keys/request-codec.js'
 import { lockOut } from './key-errors.js'
 import { Refused } from './region-errors.js'
-import { withRefusals, checkResponseBytes, inText } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inText, type StoreCalls } from './store-calls.js'
 import { checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
 export const mvccCommands = (
@@ -34,7 +32,8 @@ export const mvccCommands = (
     return inspect(calls, calls.contextOf(context), key, caller).catch(refuseBadRecord)
   }),
   MvccGetByStartTs: withRefusals(inText, async (request, caller) => {
-    const [context, codec] = [calls.contextOf(request.context), txnCodecOf(calls.v1Keys, request.context)]
+    const context = calls.contextOf(request.context)
+    const codec = txnCodecOf(calls.v1Keys, request.context)
     const key = await firstKeyOf(calls, context, codec, request.startTs as Ts, caller).catch(refuseBadRecord)
     if (key === undefined) return {}
     const { info } = await inspect(calls, context, key, caller).catch(refuseBadRecord)

@@ -17,8 +17,7 @@ import {
   RegionEpoch,
 } from '../../kvproto/generated/field-numbers.js'
 import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
-import { delimited, giveUp, varint } from './fast-reader.js'
-import type { FastReader } from './fast-reader.js'
+import { delimited, giveUp, varint, type FastReader } from './fast-reader.js'
 import { timeoutMsOf } from './store-calls.js'
 
 /** The fields of a kvrpcpb.Context that the fast path uses. */

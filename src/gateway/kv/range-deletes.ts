@@ -3,8 +3,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { UnaryCalls } from '../grpc/grpc-server.js'
 import { refuse, Refused } from './region-errors.js'
-import { withRefusals, inText } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, inText, type StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, deleteEndOf } from '../keys/txn-keys.js'
 
 /** Deletes a range of engine keys in the whole cluster, whichever stores lead its regions. Rejects with KarstError. */

@@ -12,8 +12,7 @@ import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { refuse, Refused } from './region-errors.js'
-import { withRefusals, checkResponseBytes, inRegionError, inText } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inRegionError, inText, type StoreCalls } from './store-calls.js'
 
 type Raw = Pick<UnaryCalls<TikvService>, Exclude<Extract<keyof TikvService, `Raw${string}`>, 'RawCoprocessor'>>
 type Pair = Sent<kvrpcpb.KvPair> & { readonly key: Uint8Array }

@@ -13,7 +13,8 @@ interface Redirect {
 const contextTag = delimited(fields.GetRequest.context)
 const regionIdTag = varint(fields.Context.regionId)
 /** They bound the memory of a stream, and the comparisons for a command. */
-const [regionsMax, ofRegionMax] = [64, 12]
+const regionsMax = 64
+const ofRegionMax = 12
 /** A full list takes only one of this many new entries. Replacing one for each command would cost more than it saves. */
 const evictionEvery = 16
 

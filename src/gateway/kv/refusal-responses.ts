@@ -51,7 +51,8 @@ export class RefusalResponses {
 }
 
 /** The regions whose last error is kept, and the largest response that is. */
-const [regionsMax, keptBytesMax] = [8_192, 512]
+const regionsMax = 8_192
+const keptBytesMax = 512
 
 /** The responses with other region errors. The requests for a region mostly get the same one, so each region's last is kept encoded. */
 export class RegionErrorResponses {

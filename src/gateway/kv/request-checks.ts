@@ -9,14 +9,12 @@
 import { APIVersion, ChecksumAlgorithm } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
 import type { Caller } from '../grpc/grpc-server.js'
-import { commandOf } from '../methods.js'
-import type { Command as Row } from '../methods.js'
+import { commandOf, type Command as Row } from '../methods.js'
 import { CommandHints } from './load-hints.js'
 import { refuse, Refused } from './region-errors.js'
 import { useV2Advice } from '../keys/key-view.js'
 import { wrongApiVersion } from '../keys/txn-keys.js'
-import { withRefusals, inRegionError } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, inRegionError, type StoreCalls } from './store-calls.js'
 
 /**
  * The fields of a context that `checkCommand` reads. The fast path skips hints such as the resource group, so a field that is added here

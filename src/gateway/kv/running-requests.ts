@@ -1,5 +1,4 @@
-import { Quota, shareOf } from '../../common/flow/quota.js'
-import type { Client } from '../../common/flow/quota.js'
+import { Quota, shareOf, type Client } from '../../common/flow/quota.js'
 import type { Caller } from '../grpc/call.js'
 
 type Sender = Omit<Caller, 'hints'>

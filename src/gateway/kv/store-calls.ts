@@ -1,6 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { isRegionError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isRegionError, type ServerError } from '../../common/errors.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
@@ -22,8 +21,7 @@ import { serveTenant } from '../../wire/tenant-rules.js'
 import type { V1Keys } from '../keys/v1-keys.js'
 import { CommandPri } from '../../kvproto/generated/kvrpcpb.js'
 import type * as kvrpcpb from '../../kvproto/generated/kvrpcpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { Caller } from '../grpc/call.js'
+import { CallError, Status, type Caller } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import {
   checkTimestamp,

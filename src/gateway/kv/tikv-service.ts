@@ -9,24 +9,27 @@ import { coprocessorCommands } from './coprocessor.js'
 import type { TikvService } from '../../kvproto/generated/tikvpb.js'
 import type { Caller, UnaryCalls } from '../grpc/call.js'
 import type { MethodTable } from '../grpc/method-table.js'
-import { withSchemaPuts } from '../import/schema-puts.js'
-import type { SchemaPutPorts } from '../import/schema-puts.js'
+import { withSchemaPuts, type SchemaPutPorts } from '../import/schema-puts.js'
 import { withLargeBatches } from './large-batches.js'
 import { commandOf } from '../methods.js'
 import { lockWaitCommands } from './lock-waits.js'
 import { mvccCommands } from './mvcc-commands.js'
 import type { ExpiredDeadlines } from './expired-deadlines.js'
 import { FastPath } from './fast-path.js'
-import type { DestroyRange } from './range-deletes.js'
-import { rangeDeletes } from './range-deletes.js'
+import { type DestroyRange, rangeDeletes } from './range-deletes.js'
 import { refuse, Refused, regionErrorOut } from './region-errors.js'
 import { rawCommands } from './raw-commands.js'
 import { regionOut } from '../regions.js'
 import { checkedCommands } from './request-checks.js'
 import { RunningRequests } from './running-requests.js'
 import { splitInParts } from './split-region.js'
-import { withRefusals, inRegionError } from './store-calls.js'
-import type { StoreCalls, StoreCallsOptions, WithRegionError } from './store-calls.js'
+import {
+  withRefusals,
+  inRegionError,
+  type StoreCalls,
+  type StoreCallsOptions,
+  type WithRegionError,
+} from './store-calls.js'
 import { boundOf } from '../keys/txn-keys.js'
 import { readCommands } from './txn-reading.js'
 import { statusCommands } from './txn-status.js'
@@ -129,7 +132,8 @@ const storeCommands = (calls: StoreCalls, options: TikvServiceOptions): UnaryCal
       },
     }),
   GetStoreSafeTS: async ({ keyRange }, caller) => {
-    const [start, end] = [boundOf(keyRange?.startKey ?? emptyBytes), boundOf(keyRange?.endKey ?? emptyBytes)]
+    const start = boundOf(keyRange?.startKey ?? emptyBytes)
+    const end = boundOf(keyRange?.endKey ?? emptyBytes)
     try {
       return await calls.send('GetSafeTs', { start, end }, caller)
     } catch (error) {

@@ -14,8 +14,7 @@ import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { checkTimestamp } from './region-errors.js'
 import { knownValue } from './request-checks.js'
-import { withRefusals, checkResponseBytes, inKeyError, inRegionError } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, checkResponseBytes, inKeyError, inRegionError, type StoreCalls } from './store-calls.js'
 import { boundOf, checkTxnKeys, laterOf } from '../keys/txn-keys.js'
 
 type Reads = Pick<
@@ -153,7 +152,8 @@ async function batchGet(
     read.totalVersions += statistics.totalVersions
     read.processMs += statistics.processMs ?? 0
     const found = rows.unpack()
-    let [row, error] = [0, 0]
+    let row = 0
+    let error = 0
     for (const key of keys.slice(0, keysRead)) {
       if (row < found.length && equalBytes(found[row]!.key, key))
         pairs.push({ key, value: found[row]!.value, commitTs: commitTs[row++] })
@@ -182,10 +182,13 @@ async function scan(
   const step = Math.max(1, request.sampleStep)
   const context = calls.contextOf(request.context)
   const at = scanAt(request.context, request.version)
-  let [start, end] = [boundOf(request.startKey), boundOf(request.endKey)]
+  let start = boundOf(request.startKey)
+  let end = boundOf(request.endKey)
   if (isReverse) [start, end] = [laterOf(end, (await calls.region(context, caller)).startKey), start]
   const pairs: Pair[] = []
-  let [bytes, seen, retries] = [0, 0, 0]
+  let bytes = 0
+  let seen = 0
+  let retries = 0
   while (pairs.length < limit) {
     calls.checkTime(context, caller)
     const rowsMax = Math.min((limit - pairs.length) * step, limits.scanRowsMax)

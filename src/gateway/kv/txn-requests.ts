@@ -17,11 +17,9 @@ import {
   PrewriteRequest as Prewrite,
 } from '../../kvproto/generated/field-numbers.js'
 import { fitsOneBatch } from '../keys/txn-keys.js'
-import { delimited, giveUp, varint } from './fast-reader.js'
-import type { FastReader } from './fast-reader.js'
+import { delimited, giveUp, varint, type FastReader } from './fast-reader.js'
 import { waitTagOf } from './lock-waits.js'
-import { readContext, snapshotAt } from './point-requests.js'
-import type { ParsedContext } from './point-requests.js'
+import { readContext, snapshotAt, type ParsedContext } from './point-requests.js'
 import {
   assertionLevelOf,
   checkPessimisticChecks,

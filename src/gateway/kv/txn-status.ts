@@ -7,8 +7,7 @@ import type { Caller, UnaryCalls } from '../grpc/grpc-server.js'
 import { keyErrorOut, lockOut } from './key-errors.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { refuse } from './region-errors.js'
-import { withRefusals, inBothErrors, inKeyError } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, inBothErrors, inKeyError, type StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, readTsOf } from '../keys/txn-keys.js'
 
 type Status = Pick<

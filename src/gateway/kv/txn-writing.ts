@@ -14,8 +14,7 @@ import { lockErrorsOut, waitTagOf } from './lock-waits.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import { refuse } from './region-errors.js'
 import { knownValue } from './request-checks.js'
-import { withRefusals, inBothErrors, inKeyError, inKeyErrors } from './store-calls.js'
-import type { StoreCalls } from './store-calls.js'
+import { withRefusals, inBothErrors, inKeyError, inKeyErrors, type StoreCalls } from './store-calls.js'
 import { checkTxnKeys, inBatches, inSizedBatches } from '../keys/txn-keys.js'
 
 type Writes = Pick<

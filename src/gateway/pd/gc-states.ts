@@ -4,8 +4,7 @@
  */
 import { ts as toTs } from '../../common/ids.js'
 import type { Identity } from '../../common/roles.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, type PdClient } from '../../pd/api.js'
 import type { GcBarrier, GcStatus } from '../../wire/messages.js'
 import type {
   GCBarrierInfo,
@@ -14,11 +13,9 @@ import type {
   PDService,
   SetGlobalGCBarrierRequest,
 } from '../../kvproto/generated/pdpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { UnaryCalls } from '../grpc/call.js'
+import { CallError, Status, type UnaryCalls } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { pdCall, refusedHeader } from './pd-calls.js'
-import type { Header } from './pd-calls.js'
+import { pdCall, refusedHeader, type Header } from './pd-calls.js'
 import { collector, polledSafePoint, ttlMsOf, ttlSecondsOf, txnSafePointOf, withinRetention } from './pd-safe-points.js'
 
 type GcStateCalls =
@@ -61,7 +58,8 @@ function checkCollectorScope(scope: KeyspaceScope | undefined): void {
 
 async function advanceTxnSafePoint(pd: PdClient, target: bigint) {
   const before = await pd.getGcStatus(true)
-  const [oldSafePoint, own] = [txnSafePointOf(before), ownOf(before)]
+  const oldSafePoint = txnSafePointOf(before)
+  const own = ownOf(before)
   const blocker = before.barriers.find(({ owner, ts }) => owner !== collector && ts < target)
   const ttlMs = Math.ceil(Math.max(holdMs, own?.leftMs ?? 0))
   // Set the barrier even if the target is too low. karst's own collector must wait, or an external one that keeps more history would

@@ -1,10 +1,8 @@
 import { InvalidArgumentError, KarstError } from '../../client/errors.js'
-import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, PdUnavailableError, type PdClient } from '../../pd/api.js'
 import { ErrorType } from '../../kvproto/generated/pdpb.js'
 import type * as pdpb from '../../kvproto/generated/pdpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { Caller } from '../grpc/call.js'
+import { CallError, Status, type Caller } from '../grpc/call.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 
 export type Header = Sent<pdpb.ResponseHeader>

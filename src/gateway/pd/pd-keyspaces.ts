@@ -3,18 +3,21 @@ import { keyspacePages } from '../../client/keyspace-names.js'
 import { defaultKeyspace, keyspacesOf, keyspaceStates, noKeyspaceText } from '../../meta/keyspaces.js'
 import type { RegistrySource } from '../../meta/registry.js'
 import { errorText } from '../../common/error-text.js'
-import { KeyspaceState } from '../../kvproto/generated/keyspacepb.js'
-import type { KeyspaceMeta, KeyspaceService } from '../../kvproto/generated/keyspacepb.js'
+import { KeyspaceState, type KeyspaceMeta, type KeyspaceService } from '../../kvproto/generated/keyspacepb.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { KeyspaceInfo, PdClient } from '../../pd/api.js'
+import { PdRefusedError, type KeyspaceInfo, type PdClient } from '../../pd/api.js'
 import { isFromLoopback } from '../../transport/auth/loopback.js'
 import type { EtcdAccess } from '../etcd/etcd-access.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { CallContext, ResponseStream, StreamCalls, UnaryCalls } from '../grpc/call.js'
+import {
+  CallError,
+  Status,
+  type CallContext,
+  type ResponseStream,
+  type StreamCalls,
+  type UnaryCalls,
+} from '../grpc/call.js'
 import { useV2Advice } from '../keys/key-view.js'
-import { checkCluster, pdCall, refusedHeader } from './pd-calls.js'
-import type { Header } from './pd-calls.js'
+import { checkCluster, pdCall, refusedHeader, type Header } from './pd-calls.js'
 
 export interface KeyspacePorts {
   readonly pd: PdClient

@@ -1,10 +1,8 @@
 import { ts as toTs } from '../../common/ids.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, type PdClient } from '../../pd/api.js'
 import type { GcBarrier, GcStatus } from '../../wire/messages.js'
 import type { PDService } from '../../kvproto/generated/pdpb.js'
-import { CallError, Status } from '../grpc/call.js'
-import type { UnaryCalls } from '../grpc/call.js'
+import { CallError, Status, type UnaryCalls } from '../grpc/call.js'
 import { pdCall } from './pd-calls.js'
 
 type SafePoints = 'GetGCSafePoint' | 'UpdateGCSafePoint' | 'UpdateServiceGCSafePoint'
@@ -33,7 +31,8 @@ export const txnSafePointOf = ({ safePoint, barriers }: GcStatus): bigint =>
  * TiDB may have destroyed dropped tables up to there, and would read them as empty.
  */
 export function polledSafePoint(ts: bigint, status: GcStatus): bigint {
-  const [granted, allowed] = [txnSafePointOf(status), withinRetention(ts, status)]
+  const granted = txnSafePointOf(status)
+  const allowed = withinRetention(ts, status)
   return ts <= granted ? ts : allowed > granted ? allowed : granted
 }
 
@@ -96,7 +95,8 @@ export const savedSafePointKey = '/tidb/store/gcworker/saved_safe_point'
  * @returns the higher of that, as far as the retention allows, and PD's safe point; undefined: none yet
  */
 export async function savedSafePoint(pd: PdClient, saved: Uint8Array | undefined): Promise<Uint8Array | undefined> {
-  const [status, savedTs] = [await pd.getGcStatus(true), safePointIn(saved)]
+  const status = await pd.getGcStatus(true)
+  const savedTs = safePointIn(saved)
   const ts = savedTs < status.safePoint ? status.safePoint : polledSafePoint(savedTs, status)
   return ts === savedTs ? saved : new TextEncoder().encode(String(ts))
 }

@@ -42,7 +42,8 @@ export function readTsoRequest(message: Uint8Array): TsoCall {
 }
 
 function readUsual(reader: FastReader): TsoCall {
-  let [clusterId, count] = [0n, 0]
+  let clusterId = 0n
+  let count = 0
   while (reader.pos < reader.len) {
     const tag = reader.small()
     if (tag === delimited(TsoRequest.header)) clusterId = readClusterId(reader)

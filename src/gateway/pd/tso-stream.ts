@@ -1,16 +1,20 @@
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { physicalOf, tsLogicalBits } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, tsLogicalBits, type Ts } from '../../common/ids.js'
 import { isLimited } from '../../common/flow/quota.js'
 import type { Identity } from '../../common/roles.js'
 import type { PdClient } from '../../pd/api.js'
 import type { RpcHandler } from '../../transport/api.js'
-import { CallError, messageOverheadBytes, Status } from '../grpc/call.js'
-import type { EncodedHandler, MessageReceiver, MessageStream } from '../grpc/call.js'
+import {
+  CallError,
+  messageOverheadBytes,
+  Status,
+  type EncodedHandler,
+  type MessageReceiver,
+  type MessageStream,
+} from '../grpc/call.js'
 import { callErrorOf, checkCluster } from './pd-calls.js'
-import { readTsoRequest, tsoResponse } from './tso-messages.js'
-import type { LastTimestamp, TsoCall } from './tso-messages.js'
+import { readTsoRequest, tsoResponse, type LastTimestamp, type TsoCall } from './tso-messages.js'
 
 const logicalMask = (1n << tsLogicalBits) - 1n
 const retryMs = 250

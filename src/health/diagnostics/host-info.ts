@@ -38,7 +38,8 @@ const usage = (total: number, free: number): Pairs => [
 
 /** @param folder  the node's data folder. Other volumes are left out, because a hung network mount would block a thread for good. */
 export async function hardwareInfo(folder: string | undefined): Promise<ServerInfoItem[]> {
-  const [processors, cpuInfo] = [cpus(), await textOf('/proc/cpuinfo')]
+  const processors = cpus()
+  const cpuInfo = await textOf('/proc/cpuinfo')
   const cores = new Set(
     cpuInfo
       .split('\n\n')
@@ -117,9 +118,11 @@ const ioRates = {
 
 /** The host's load, including CPU, network and disk rates. It takes a second, over which it measures them. */
 export async function loadInfo(): Promise<ServerInfoItem[]> {
-  const [before, startMs] = [await sample(), performance.now()]
+  const before = await sample()
+  const startMs = performance.now()
   await sleep(sampleMs)
-  const [after, seconds] = [await sample(), (performance.now() - startMs) / 1_000]
+  const after = await sample()
+  const seconds = (performance.now() - startMs) / 1_000
   const [cpu, net, io] = after.map(
     (counters, kind) =>
       new Map(

@@ -1,6 +1,5 @@
 import type { LogLevel } from '../../common/env.js'
-import { formatLine } from '../../runtime/process/logging.js'
-import type { LogSink } from '../../runtime/process/logging.js'
+import { formatLine, type LogSink } from '../../runtime/process/logging.js'
 
 const linesMax = 2_000
 const lineLengthMax = 2_048

@@ -1,15 +1,16 @@
 /** `diagnosticspb`, from which TiDB fills CLUSTER_LOG, CLUSTER_LOAD, CLUSTER_HARDWARE and CLUSTER_SYSTEMINFO. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { LogLevel, LogTarget, ServerInfoType } from '../../kvproto/generated/diagnosticspb.js'
-import type {
-  DiagnosticsService,
-  LogMessage,
-  SearchLogRequest,
-  SearchLogResponse,
-  ServerInfoItem,
+import {
+  LogLevel,
+  LogTarget,
+  ServerInfoType,
+  type DiagnosticsService,
+  type LogMessage,
+  type SearchLogRequest,
+  type SearchLogResponse,
+  type ServerInfoItem,
 } from '../../kvproto/generated/diagnosticspb.js'
-import { CallError, Status } from '../../gateway/grpc/call.js'
-import type { CallContext, ResponseStream } from '../../gateway/grpc/call.js'
+import { CallError, Status, type CallContext, type ResponseStream } from '../../gateway/grpc/call.js'
 import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'
 import { isFromLoopback } from '../../transport/auth/loopback.js'
 import { hostOf } from '../../runtime/network/advertise.js'
@@ -105,15 +106,19 @@ async function searchLog(
   request: SearchLogRequest,
   stream: ResponseStream<SearchLogResponse>,
 ): Promise<void> {
-  const [startMs, endMs] = [Number(request.startTime), Number(request.endTime) || Infinity]
+  const startMs = Number(request.startTime)
+  const endMs = Number(request.endTime) || Infinity
   // Slow requests are events of the ordinary log.
   const matches = await matcherOf(
     request.target === LogTarget.Slow ? [...request.patterns, ' request\\.slow '] : request.patterns,
   )
-  const [files, wanted] = [await logFiles(node.logFile()), new Set(request.levels)]
+  const files = await logFiles(node.logFile())
+  const wanted = new Set(request.levels)
   // Allow a margin, because a file's modification time can be coarser than the times of its lines.
   const paths = files.filter(({ modifiedMs }) => modifiedMs + 2_000 >= startMs).map(({ path }) => path)
-  let [messages, length, sliceEndMs] = [[] as LogMessage[], 0, 0]
+  let messages = [] as LogMessage[]
+  let length = 0
+  let sliceEndMs = 0
   for await (const line of files.length > 0 ? linesOf(paths) : node.recentLog.lines()) {
     if (performance.now() > sliceEndMs) sliceEndMs = await nextTurn().then(() => performance.now() + sliceMs)
     if (stream.call.isEnded) return

@@ -1,6 +1,13 @@
 /** The events of the conditions in meta/conditions.ts. */
-import { conditionKinds, conditionTable, conditionText, groupOf, subjectText } from '../../meta/conditions.js'
-import type { ConditionKind, Subject } from '../../meta/conditions.js'
+import {
+  conditionKinds,
+  conditionTable,
+  conditionText,
+  groupOf,
+  subjectText,
+  type ConditionKind,
+  type Subject,
+} from '../../meta/conditions.js'
 import type { StoreId } from '../../common/ids.js'
 import { bytesText } from '../../common/metrics/number-text.js'
 import type { Finding } from '../../pd/core/findings.js'

@@ -18,7 +18,9 @@ export interface Draft {
 const draftAt =
   (level: Draft['level']) =>
   (kind: string, text: string): Draft => ({ level, kind, text })
-export const [info, warn, error] = [draftAt('info'), draftAt('warn'), draftAt('error')]
+export const info = draftAt('info')
+export const warn = draftAt('warn')
+export const error = draftAt('error')
 
 export function eventOf(draft: Draft, atMs: number, random: Pick<Random, 'below'>): ClusterEvent {
   const { level, kind, text, storeId = 0, node = '', by = '' } = draft

@@ -4,8 +4,7 @@ import { matchingEvents } from '../../pd/core/event-history.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf, RpcHandler, RpcHandlers } from '../../transport/api.js'
-import { reportedEventsMax } from '../../wire/event-messages.js'
-import type { EventList, EventQuery, EventReport } from '../../wire/event-messages.js'
+import { reportedEventsMax, type EventList, type EventQuery, type EventReport } from '../../wire/event-messages.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
 import { requestRows } from '../../wire/requests.js'
 import { Observer } from './observer.js'
@@ -93,7 +92,8 @@ export class EventService {
 
   /** Records reported events, and responds once they are committed. */
   take(report: EventReport, by: string | undefined, respond: (result: RpcResult<'ReportEvents'>) => void): void {
-    const [node, actual] = [this.#node, report.events.length]
+    const node = this.#node
+    const actual = report.events.length
     if (actual > reportedEventsMax)
       return respond(err({ kind: 'LimitExceeded', limit: 'reportedEventsMax', actual, max: reportedEventsMax }))
     const { leadership } = node

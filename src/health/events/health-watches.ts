@@ -3,8 +3,7 @@ import type { StoreId } from '../../common/ids.js'
 import { plural } from '../../common/plural.js'
 import type { StoreHealth } from '../../wire/messages.js'
 import { conditionWatches } from './condition-watches.js'
-import { error, info, warn } from './draft.js'
-import type { Draft } from './draft.js'
+import { error, info, warn, type Draft } from './draft.js'
 import type { ClusterView, Watch } from './watch.js'
 
 /** Elections and splits cause brief trouble all the time. */
@@ -51,7 +50,8 @@ const storeLiveness: Watch = {
   name: 'store-liveness',
   read: (view, recorded) =>
     view.leadership.health.stores().map(store => {
-      const [subject, liveness] = [String(store.storeId), livenessOf(view, store)]
+      const subject = String(store.storeId)
+      const liveness = livenessOf(view, store)
       return [subject, liveness === 'disconnected' && recorded(subject) === 'down' ? 'down' : liveness]
     }),
   describe({ subject, before, after }, { leadership }) {

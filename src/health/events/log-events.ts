@@ -1,8 +1,7 @@
 /** The log events of stores and nodes that also enter the history. A store's `reason` is left out, because it may quote a key. */
 import type { LogFields } from '../../common/env.js'
 import { redactText } from '../../runtime/process/redaction.js'
-import { error, info, warn } from './draft.js'
-import type { Draft } from './draft.js'
+import { error, info, warn, type Draft } from './draft.js'
 
 type Table = Readonly<Partial<Record<string, (fields: LogFields) => Draft>>>
 

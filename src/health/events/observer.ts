@@ -4,8 +4,7 @@ import { boundedEvent, withEvents } from '../../pd/core/event-history.js'
 import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { ClusterEvent } from '../../wire/event-messages.js'
-import { eventOf, info } from './draft.js'
-import type { Draft } from './draft.js'
+import { eventOf, info, type Draft } from './draft.js'
 import { healthWatches } from './health-watches.js'
 import { RegistryEvents } from './registry-events.js'
 import { adminWatches, storeStarts } from './state-watches.js'
@@ -124,7 +123,8 @@ export class Observer {
     for (const subject of recorded.keys()) if (!values.has(subject)) values.set(subject, '')
     const drafts: Draft[] = []
     for (const [subject, after] of values) {
-      const [name, before] = [`${watch.name}/${subject}`, recorded.get(subject) ?? '']
+      const name = `${watch.name}/${subject}`
+      const before = recorded.get(subject) ?? ''
       if (after === undefined || after === before) this.#held.delete(name)
       else if (this.#hasLasted(name, after, watch.holdMs ?? 0)) {
         if (after === '') recorded.delete(subject)

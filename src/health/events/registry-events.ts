@@ -2,11 +2,9 @@
  * The events for new keyspaces and for changes of grants. A `Watch` would store a condition for each of them, and there can be tens of
  * thousands. So a leader compares the registry with a copy in its memory, and a change just before its end can go unrecorded.
  */
-import { keyspaceOfEntry, keyspacesOf } from '../../meta/keyspaces.js'
-import type { Keyspace } from '../../meta/keyspaces.js'
+import { keyspaceOfEntry, keyspacesOf, type Keyspace } from '../../meta/keyspaces.js'
 import { Registry } from '../../meta/registry.js'
-import { info } from './draft.js'
-import type { Draft } from './draft.js'
+import { info, type Draft } from './draft.js'
 
 /** One change, such as a restore, must not push all other events out of the history. */
 const listedMax = 16

@@ -2,10 +2,8 @@ import { randomInt } from 'node:crypto'
 import { ignore } from '../../common/assert.js'
 import type { Clock, Env, Random, Timer } from '../../common/env.js'
 import { withEvents } from '../../pd/core/event-history.js'
-import { reportedEventsMax } from '../../wire/event-messages.js'
-import type { ClusterEvent, EventReport } from '../../wire/event-messages.js'
-import { eventOf } from './draft.js'
-import type { Draft } from './draft.js'
+import { reportedEventsMax, type ClusterEvent, type EventReport } from '../../wire/event-messages.js'
+import { eventOf, type Draft } from './draft.js'
 
 export interface ReporterEnv extends Pick<Env, 'setTimer'> {
   readonly clock: Pick<Clock, 'wallMs'>

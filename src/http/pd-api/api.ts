@@ -1,14 +1,11 @@
 import { forwardToLeader } from '../leader-pages.js'
-import { jsonContentType } from '../status-http.js'
-import type { StatusPage, StatusRequest } from '../status-http.js'
-import { Call, Piece } from './call.js'
-import type { ApiHost } from './call.js'
+import { jsonContentType, type StatusPage, type StatusRequest } from '../status-http.js'
+import { Call, Piece, type ApiHost } from './call.js'
 import { ApiError, invalid, notFound } from '../../common/http/api-error.js'
 import { isRole } from '../../common/roles.js'
 import { goJson } from './go-json.js'
 import { absent, handlers } from './handlers.js'
-import { pdPrefix, pdRoutes, pdRoutesAt, pdSegmentsOf } from '../routes.js'
-import type { PdRoute } from '../routes.js'
+import { pdPrefix, pdRoutes, pdRoutesAt, pdSegmentsOf, type PdRoute } from '../routes.js'
 
 const loggedLengthMax = 256
 
@@ -103,7 +100,8 @@ export function routeFor({ method, path }: Pick<StatusRequest, 'method' | 'path'
   route: PdRoute
   params: ReadonlyMap<string, string>
 } {
-  const [routes, segments] = [pdRoutesAt(path), pdSegmentsOf(path)]
+  const routes = pdRoutesAt(path)
+  const segments = pdSegmentsOf(path)
   const route = routes.find(one => one.method === method)
   if (route !== undefined) {
     const params = route.segments.flatMap((part, at) =>

@@ -1,7 +1,6 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { listText } from '../../common/error-text.js'
-import { composeTs, physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { composeTs, physicalOf, type Ts } from '../../common/ids.js'
 import { keepsVote } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { quoted } from '../../pd/core/schedule/scheduler-requests.js'
@@ -78,7 +77,8 @@ export const safePoints: Handler = ({ leader, wallMs }) => {
 }
 
 export const removeSafePoint: Handler = async call => {
-  const [owner, owners] = [call.param('service').text(), call.leader.gc.status().barriers.map(barrier => barrier.owner)]
+  const owner = call.param('service').text()
+  const owners = call.leader.gc.status().barriers.map(barrier => barrier.owner)
   if (!owners.includes(owner))
     throw notFound(`${quoted(owner)} has no service safe point; services that have one: ${listText(owners)}`)
   await call.rpc('SetGcBarrier', { owner, ts: tsZero, reason: '', ttlMs: 0 })

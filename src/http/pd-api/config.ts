@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isObject } from '../../common/encoding/json.js'
-import { checkPdConfig, defaultPdConfig } from '../../pd/config.js'
-import type { PdConfig } from '../../pd/config.js'
+import { checkPdConfig, defaultPdConfig, type PdConfig } from '../../pd/config.js'
 import { Layout } from '../../pd/core/rules/layout.js'
 import { parsePlacement, ruleJson } from '../../pd/core/rules/placement-json.js'
 import { defaultGroup, defaultRule, defaultRuleId } from '../../pd/core/rules/rule.js'
@@ -11,8 +10,7 @@ import type { Setting } from '../../pd/core/schedule/tuning.js'
 import { quoted } from '../../pd/core/schedule/scheduler-requests.js'
 import { parseField } from '../../config/fields.js'
 import { pdSchema, spaceRatioMistake } from '../../config/pd-schema.js'
-import { runtimeFields } from '../../config/runtime-keys.js'
-import type { RuntimeField } from '../../config/runtime-keys.js'
+import { runtimeFields, type RuntimeField } from '../../config/runtime-keys.js'
 import { karstVersion } from '../../runtime/version.js'
 import type { Call, Handler } from './call.js'
 import { invalid } from '../../common/http/api-error.js'
@@ -124,7 +122,8 @@ async function followWithDefaultRule(call: Call, next: PdConfig): Promise<void> 
       'the rule pd/default was edited or removed, so this setting would have no effect: change the rules (config/rule)',
     )
   }
-  const [parsed, layout] = [parsePlacement(after), Layout.of(placement.effective(next), placement.groups)]
+  const parsed = parsePlacement(after)
+  const layout = Layout.of(placement.effective(next), placement.groups)
   const mistake = !parsed.ok ? parsed.error : layout.ok ? layout.value.excess() : layout.error
   if (mistake !== undefined) throw invalid(mistake)
 }

@@ -27,6 +27,7 @@ export function sizeText(bytes: number): string {
 /** Formats a duration as `1h0m30s`. */
 export function durationText(ms: number): string {
   if (ms < 1_000) return ms <= 0 ? '0s' : `${Math.round(ms)}ms`
-  const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000)]
+  const hours = Math.floor(ms / 3_600_000)
+  const minutes = Math.floor(ms / 60_000)
   return `${hours > 0 ? `${hours}h` : ''}${minutes > 0 ? `${minutes % 60}m` : ''}${Math.floor(ms % 60_000) / 1_000}s`
 }

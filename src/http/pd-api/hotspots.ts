@@ -89,8 +89,10 @@ export const stores: Handler = call => {
 }
 
 function trendOf(call: Call, store: StoreMeta): object {
-  const [stats, counts] = [call.leader.liveness.statsOf(store.storeId), call.tree.countsOf(store.storeId)]
-  const [written, read] = [hotOn(call, store, 'write'), hotOn(call, store, 'read')]
+  const stats = call.leader.liveness.statsOf(store.storeId)
+  const counts = call.tree.countsOf(store.storeId)
+  const written = hotOn(call, store, 'write')
+  const read = hotOn(call, store, 'read')
   return {
     id: store.storeId,
     address: addressOn(call.port, store),

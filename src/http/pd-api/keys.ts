@@ -1,10 +1,8 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { StoreId } from '../../common/ids.js'
 import type { V1Keys } from '../../gateway/keys/v1-keys.js'
-import { v1KeysOf, viewOf } from '../../gateway/keys/key-view.js'
-import type { Port } from '../../gateway/keys/key-view.js'
-import { keyBytes, keyText, textRangesOverlap } from '../../pd/core/key-text.js'
-import type { TextRange } from '../../pd/core/key-text.js'
+import { v1KeysOf, viewOf, type Port } from '../../gateway/keys/key-view.js'
+import { keyBytes, keyText, textRangesOverlap, type TextRange } from '../../pd/core/key-text.js'
 import type { StoreMeta } from '../../wire/messages.js'
 
 export const allKeys: TextRange = { start: '', end: '' }

@@ -36,7 +36,8 @@ export const health: Handler = async call =>
 
 function idOf(call: Call): number {
   if (call.param('id').isGiven) return call.param('id').id()
-  const [name, members] = [call.param('name').text(), call.node.members()]
+  const name = call.param('name').text()
+  const members = call.node.members()
   const found = members.find(member => member.name === name)
   if (found === undefined)
     throw notFound(`PD has no member ${quoted(name)}; it has ${listText(members.map(member => member.name))}`)
@@ -49,7 +50,8 @@ export const remove: Handler = async call => {
 }
 
 export const setProperties: Handler = async call => {
-  const [memberId, priority] = [idOf(call), call.body.field('leader-priority')]
+  const memberId = idOf(call)
+  const priority = call.body.field('leader-priority')
   if (!priority.isGiven) throw invalid('the body must have a leader-priority, such as {"leader-priority": 5}')
   await call.rpc('SetLeaderPriority', { memberId, priority: priority.integer(priorityMin, priorityMax) })
   return 'success'

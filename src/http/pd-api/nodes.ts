@@ -1,9 +1,7 @@
 /** The handlers of PD's HTTP routes for nodes. */
 import { notFound } from '../../common/http/api-error.js'
-import { nodeStatuses } from '../../pd/core/stores/node-status.js'
-import type { NodeStatus } from '../../pd/core/stores/node-status.js'
-import { noNodeText } from '../../pd/core/stores/nodes.js'
-import type { NodeView } from '../../pd/core/stores/nodes.js'
+import { nodeStatuses, type NodeStatus } from '../../pd/core/stores/node-status.js'
+import { noNodeText, type NodeView } from '../../pd/core/stores/nodes.js'
 import { schedulingStatus } from '../../pd/schedule-requests/schedule-views.js'
 import type { Call, Handler } from './call.js'
 

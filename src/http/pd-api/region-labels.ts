@@ -4,8 +4,7 @@ import { ApiError, invalid, notFound } from '../../common/http/api-error.js'
 import type { Input } from '../../common/http/input.js'
 import { deleteOp, EtcdError, etcdLimits, putOp } from '../../pd/api.js'
 import { afterAllKeys } from '../../pd/core/key-text.js'
-import { labelRuleKey } from '../../pd/core/regions/region-labels.js'
-import type { LabelRule, RegionLabel } from '../../pd/core/regions/region-labels.js'
+import { labelRuleKey, type LabelRule, type RegionLabel } from '../../pd/core/regions/region-labels.js'
 import { quoted } from '../../pd/core/schedule/scheduler-requests.js'
 import type { Call, Handler } from './call.js'
 
@@ -43,7 +42,8 @@ function unixDate(ms: number): string {
 
 function labelOf(input: Input, nowMs: number): RegionLabel {
   const label = { key: name(input.field('key')), value: name(input.field('value')) }
-  const [ttl, startAt] = [input.field('ttl').or(''), input.field('start_at').or('')]
+  const ttl = input.field('ttl').or('')
+  const startAt = input.field('start_at').or('')
   if (ttl.text() === '') return label
   const startMs = startAt.text() === '' ? nowMs : Date.parse(name(startAt))
   if (Number.isNaN(startMs)) throw startAt.wrong(`a time such as "${unixDate(nowMs)}"`)
@@ -56,7 +56,8 @@ function labelOf(input: Input, nowMs: number): RegionLabel {
 }
 
 function ruleOf(call: Call, input: Input): LabelRule {
-  const [id, nowMs] = [name(input.field('id')), call.wallMs]
+  const id = name(input.field('id'))
+  const nowMs = call.wallMs
   input.field('rule_type').choice(['key-range'])
   const labels = input
     .field('labels')

@@ -1,10 +1,8 @@
 /** Walks up to a million regions, one slice per event-loop turn, without holding more than one slice in memory. */
 import type { PeerRef } from '../../common/cluster/region.js'
-import { keyBytes } from '../../pd/core/key-text.js'
-import type { TextRange } from '../../pd/core/key-text.js'
+import { keyBytes, type TextRange } from '../../pd/core/key-text.js'
 import type { RegionRecord } from '../../pd/core/regions/region-record.js'
-import { Piece } from './call.js'
-import type { Call } from './call.js'
+import { Piece, type Call } from './call.js'
 import { mibOf } from './go-json.js'
 
 /** Limits on the regions and response bytes per event-loop iteration. Each amounts to a millisecond or two of work. */

@@ -104,7 +104,8 @@ export const check: Handler = call => {
     liveness,
     scheduler,
   } = call.informedLeader()
-  const [stores, split] = [scheduler.storeViews(), liveness.splitSizes()]
+  const stores = scheduler.storeViews()
+  const split = liveness.splitSizes()
   const surplus = (region: RegionRecord): number =>
     region.peerCount - rules.at(region.start).voters - rules.at(region.start).learners
   const isWanted = call.param('kind').pick<(region: RegionRecord) => boolean>({
@@ -189,7 +190,8 @@ class Tally {
 
 export const stats: Handler = async call => {
   const total = { count: 0, empty_count: 0, storage_size: 0, storage_keys: 0 }
-  const [leaders, peers] = [new Tally(), new Tally()]
+  const leaders = new Tally()
+  const peers = new Tally()
   await walk(call, call.keys.range(call.key('start_key'), call.key('end_key')), region => {
     total.count++
     total.empty_count += Number(isEmpty(region))

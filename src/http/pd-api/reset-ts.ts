@@ -4,7 +4,8 @@ import { PackedRows } from '../../common/encoding/rows.js'
 import { tsMax } from '../../common/keys/ts-codec.js'
 import type { Call, Handler } from './call.js'
 
-const [pollMs, waitMsMax] = [20, 5_000]
+const pollMs = 20
+const waitMsMax = 5_000
 
 async function nextTs(call: Call): Promise<bigint> {
   const { physicalMs, logical } = await call.rpc('Tso', { count: 1 })

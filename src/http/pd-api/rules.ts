@@ -1,9 +1,7 @@
 /** Placement rules. Each change becomes one SetPlacement request, which validates it and applies it atomically. */
 import { listText } from '../../common/error-text.js'
-import { bundlesJson, ruleJson } from '../../pd/core/rules/placement-json.js'
-import type { BundleJson } from '../../pd/core/rules/placement-json.js'
-import { ruleLimits, ruleName } from '../../pd/core/rules/rule.js'
-import type { PlacementRule } from '../../pd/core/rules/rule.js'
+import { bundlesJson, ruleJson, type BundleJson } from '../../pd/core/rules/placement-json.js'
+import { ruleLimits, ruleName, type PlacementRule } from '../../pd/core/rules/rule.js'
 import { quoted } from '../../pd/core/schedule/scheduler-requests.js'
 import type { Call, Handler } from './call.js'
 import { ruleKey, withClientKeys, withEngineKeys } from './rule-keys.js'
@@ -30,7 +28,8 @@ export function bundle(call: Call): BundleJson {
 }
 
 function knownBundle(call: Call): BundleJson {
-  const [id, ids] = [call.param('group').text(), bundles(call).map(one => one.group_id)]
+  const id = call.param('group').text()
+  const ids = bundles(call).map(one => one.group_id)
   if (!ids.includes(id)) throw notFound(`there is no group ${quoted(id)}; there are ${listText(ids)}`)
   return bundle(call)
 }
@@ -75,7 +74,8 @@ export const batch: Handler = call => {
     call,
     call.body.list(ruleLimits.groupsMax).flatMap(change => {
       if (change.field('action').choice(['add', 'del']) === 'add') return addition(change)
-      const [ofGroup, id] = [change.field('group_id').text(), change.field('id').text()]
+      const ofGroup = change.field('group_id').text()
+      const id = change.field('id').text()
       const isPrefix = change.field('delete_by_id_prefix').value === true
       const gone = [...left].filter(
         rule => rule.group === ofGroup && (isPrefix ? rule.id.startsWith(id) : rule.id === id),

@@ -1,10 +1,8 @@
 /** PD has one `evict-leader-scheduler` with a list of stores where karst has `evict-leader-4` and `evict-leader-7`. */
 import { listText } from '../../common/error-text.js'
 import { keyBytes } from '../../pd/core/key-text.js'
-import { schedulerKinds } from '../../pd/core/schedule/scheduler-names.js'
-import type { SchedulerKind } from '../../pd/core/schedule/scheduler-names.js'
-import { everything } from '../../pd/core/schedule/scheduling-state.js'
-import type { SchedulerEntry, SchedulingChange } from '../../pd/core/schedule/scheduling-state.js'
+import { schedulerKinds, type SchedulerKind } from '../../pd/core/schedule/scheduler-names.js'
+import { everything, type SchedulerEntry, type SchedulingChange } from '../../pd/core/schedule/scheduling-state.js'
 import { quoted } from '../../pd/core/schedule/scheduler-requests.js'
 import { schedulingStatus } from '../../pd/schedule-requests/schedule-views.js'
 import type { Call, Handler } from './call.js'

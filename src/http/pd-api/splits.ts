@@ -1,8 +1,7 @@
 /** Splitting and scattering. Splits are sent directly to the region's leader, whose response shows whether they happened. */
 import { validateBoundary } from '../../common/keys/boundary.js'
 import { errorText } from '../../common/error-text.js'
-import { regionId } from '../../common/ids.js'
-import type { RegionId } from '../../common/ids.js'
+import { regionId, type RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import { keyBytes, keyText } from '../../pd/core/key-text.js'
 import type { RegionRecord } from '../../pd/core/regions/region-record.js'

@@ -176,7 +176,8 @@ export const setLabels: Handler = async call => {
 }
 
 export const removeLabel: Handler = async call => {
-  const [store, name] = [call.store(), call.body.text()]
+  const store = call.store()
+  const name = call.body.text()
   const names = labelsOf(store).map(({ key }) => key)
   if (!names.includes(name)) throw call.body.wrong(`the name of one of its labels (${listText(names)})`)
   await call.rpc('SetStoreLabels', { storeId: store.storeId, labels: { [name]: '' } })
@@ -210,7 +211,8 @@ export const setLimit: Handler = async call => {
 }
 
 export const setLimits: Handler = async call => {
-  const [rate, wanted] = [rateOf(call), call.body.field('labels').or({}).fields()]
+  const rate = rateOf(call)
+  const wanted = call.body.field('labels').or({}).fields()
   const stores = liveStores(call).filter(store =>
     wanted.every(label => labelOf(store.labels, label.name) === label.text()),
   )

@@ -1,6 +1,5 @@
 /** The storage locations in BR's requests and log backup tasks. */
-import { ExternalStorageError } from '../../meta/files/external-storage.js'
-import type { S3Location, StorageLocation } from '../../meta/files/external-storage.js'
+import { ExternalStorageError, type S3Location, type StorageLocation } from '../../meta/files/external-storage.js'
 import type { S3, StorageBackend } from '../generated/backup.js'
 
 /** @throws ExternalStorageError */

@@ -9,12 +9,10 @@
 import { assert } from '../../common/assert.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../common/encoding/json.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
-import { damaged, LogFormatError } from './codec.js'
-import type { LogCodec } from './codec.js'
+import { damaged, LogFormatError, type LogCodec } from './codec.js'
 
 type Hasher = Pick<LogCodec, 'sha256'>
 

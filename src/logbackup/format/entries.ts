@@ -3,8 +3,7 @@ import { compareBytes, emptyBytes, textKey } from '../../common/encoding/bytes.j
 import type { Row } from '../../common/encoding/rows.js'
 import { readU32, writeSized, writeU32 } from '../../common/encoding/u32.js'
 import type { Ts } from '../../common/ids.js'
-import { containsKey } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { containsKey, type KeyRange } from '../../common/keys/key-range.js'
 import { readTs, tsBytes, tsMax, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { damaged } from './codec.js'
 
@@ -67,7 +66,8 @@ export function splitVersionKey(versionKey: Uint8Array): { readonly key: Uint8Ar
 export function decodeCommitRecord(record: Uint8Array): CommitRecord {
   const type = recordTypes[record[0] ?? 0]
   if (type === undefined) throw damaged(`a commit record has the unknown type ${record[0] ?? 'none'}`)
-  let [at, startTs] = [1, 0n]
+  let at = 1
+  let startTs = 0n
   for (let shift = 0n, isLast = false; !isLast; shift += 7n) {
     const byte = record[at++]
     if (byte === undefined || shift > 63n) throw damaged('the start timestamp of a commit record is malformed')
@@ -119,7 +119,9 @@ const twoTo28 = 1n << 28n
 
 /** Writes the varint of a 64-bit number from two parts that fit a double, because each operation on a bigint allocates. */
 function writeVarint(target: Uint8Array, from: number, value: bigint): number {
-  let [at, low, high] = [from, Number(value % twoTo28), Number(value / twoTo28)]
+  let at = from
+  let low = Number(value % twoTo28)
+  let high = Number(value / twoTo28)
   for (let groups = 1; ; groups++) {
     const bits = low % 0x80
     low = (low - bits) / 0x80

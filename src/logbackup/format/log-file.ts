@@ -3,12 +3,10 @@ import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { EncryptPart } from '../../kvproto/backup/log-keys.js'
-import { CompressionType, FileType } from '../../kvproto/generated/backup.js'
-import type { DataFileGroup, DataFileInfo } from '../../kvproto/generated/backup.js'
+import { CompressionType, FileType, type DataFileGroup, type DataFileInfo } from '../../kvproto/generated/backup.js'
 import type { Sent } from '../../kvproto/proto-codec.js'
 import type { LogCodec } from './codec.js'
-import { PartWriter, shortValueBytesMax } from './entries.js'
-import type { LoggedChange } from './entries.js'
+import { PartWriter, shortValueBytesMax, type LoggedChange } from './entries.js'
 
 /** What the entries of a part have in common. BR selects and routes parts by it. */
 export interface PartScope {
@@ -79,7 +77,9 @@ export class LogFileWriter {
   async seal(codec: LogCodec, resolvedTs: Ts, encrypt?: EncryptPart): Promise<SealedFile> {
     const stored: Uint8Array[] = []
     const dataFilesInfo: Sent<DataFileInfo>[] = []
-    let [length, minTs, maxTs] = [0, tsMax, tsZero]
+    let length = 0
+    let minTs = tsMax
+    let maxTs = tsZero
     for (const { scope, cf, writer } of this.#parts) {
       const compressed = await codec.compress(writer.plain)
       const encrypted = encrypt && (await encrypt(compressed))

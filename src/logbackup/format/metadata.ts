@@ -1,17 +1,18 @@
 /** TiKV's `.meta` files, and the stored form of the parts that they describe. */
 import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { isBeforeEnd } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { isBeforeEnd, type KeyRange } from '../../common/keys/key-range.js'
 import { tsBytes } from '../../common/keys/ts-codec.js'
-import { CompressionType, MetaVersion } from '../../kvproto/generated/backup.js'
-import type { DataFileInfo, Metadata, Migration } from '../../kvproto/generated/backup.js'
-import { codecOf } from '../../kvproto/proto-codec.js'
-import type { Sent } from '../../kvproto/proto-codec.js'
-import { damaged, LogFormatError } from './codec.js'
-import type { LogCodec } from './codec.js'
-import { changesOf } from './entries.js'
-import type { LoggedChange } from './entries.js'
+import {
+  CompressionType,
+  MetaVersion,
+  type DataFileInfo,
+  type Metadata,
+  type Migration,
+} from '../../kvproto/generated/backup.js'
+import { codecOf, type Sent } from '../../kvproto/proto-codec.js'
+import { damaged, LogFormatError, type LogCodec } from './codec.js'
+import { changesOf, type LoggedChange } from './entries.js'
 
 /** The largest uncompressed part that karst reads. TiKV flushes at 256 MiB by default, and a part can be most of a flush. */
 export const partBytesMax = 512 << 20

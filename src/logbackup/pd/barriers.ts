@@ -1,6 +1,5 @@
 /** The GC barriers of a log backup task. */
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { GcKeeper } from '../../pd/gc-keeper.js'
 import type { GcBarrier } from '../../wire/messages.js'

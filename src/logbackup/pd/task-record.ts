@@ -7,8 +7,17 @@ import { parseJson } from '../../common/encoding/json.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { readU64, tsZero, writeU64 } from '../../common/keys/ts-codec.js'
-import { compareOf, CompareTarget, deleteOp, putOp, spanOf } from '../../pd/api.js'
-import type { Compare, EtcdMember, KeyValue, RequestOp } from '../../pd/api.js'
+import {
+  compareOf,
+  CompareTarget,
+  deleteOp,
+  putOp,
+  spanOf,
+  type Compare,
+  type EtcdMember,
+  type KeyValue,
+  type RequestOp,
+} from '../../pd/api.js'
 import type { LogPublication } from '../../wire/log-backup-messages.js'
 import { continuousTaskName, keyBytes, keysOfTask, progressKey, taskPrefix, writeOnceKey } from '../etcd-keys.js'
 import type { Homes } from './homes.js'

@@ -10,8 +10,7 @@ import type { KeyCodec } from '../../common/keys/key-codec.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { tsZero, writeU64 } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
-import { TidbMeta } from './tidb-meta.js'
-import type { TxnPages } from './tidb-meta.js'
+import { TidbMeta, type TxnPages } from './tidb-meta.js'
 
 export interface DroppedRangesPorts {
   readonly env: Env

@@ -1,10 +1,8 @@
 /** Finds the points at which the log may have a row before its ingest (docs/design/log-backup.md#ingests). */
 import type { Ts } from '../../common/ids.js'
-import { intersection } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { intersection, type KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax } from '../../common/keys/ts-codec.js'
-import { isOpen, lastBeginningOf, laterIngestsOf } from '../../meta/files/ingest-history.js'
-import type { IngestedRange } from '../../meta/files/ingest-history.js'
+import { isOpen, lastBeginningOf, laterIngestsOf, type IngestedRange } from '../../meta/files/ingest-history.js'
 import { keyspaceIdOf, keyspaceRanges } from '../../meta/keyspaces.js'
 import type { LoggedChange } from '../format/entries.js'
 
@@ -25,7 +23,8 @@ export class InexactSpans {
    */
   of(ingests: readonly IngestedRange[], version: LoggedChange, ts: Ts, sinceTs: Ts): InexactSpan[] {
     return laterIngestsOf(ingests, version, ts).flatMap(ingest => {
-      const [id, fromTs] = [keyspaceIdOf(version.key), laterTs(sinceTs, ingest.oldestTs)]
+      const id = keyspaceIdOf(version.key)
+      const fromTs = laterTs(sinceTs, ingest.oldestTs)
       const reported = this.#reported.get(ingest) ?? new Map<number | undefined, Ts>()
       if ((reported.get(id) ?? tsMax) <= fromTs) return []
       this.#reported.set(ingest, reported.set(id, fromTs))

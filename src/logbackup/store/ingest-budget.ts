@@ -120,7 +120,8 @@ export class IngestBudget {
   /** Releases the ingests that the log has copied, and adapts the budget to the time that this took. */
   onTick(): void {
     const { targetMs, bytesMin, bytesMax, stuckMs, abandonedMs } = budgetLimits
-    const [feeds, nowMs] = [this.#ports.feeds(), this.#ports.clock.monotonicMs()]
+    const feeds = this.#ports.feeds()
+    const nowMs = this.#ports.clock.monotonicMs()
     for (const [key, { seenMs }] of this.#waiters) if (nowMs - seenMs >= abandonedMs) this.#waiters.delete(key)
     this.#isStuck = false
     for (const ingest of this.#unlogged) {

@@ -12,8 +12,7 @@ import type { Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { LogTask } from '../../wire/log-backup-messages.js'
 import { identityPath, parseMetaName, reachOf } from '../format/continuous.js'
-import { Guard, noting, otherWriter } from './guard.js'
-import type { GuardPorts, NeededFiles, OtherWriterError } from './guard.js'
+import { Guard, noting, otherWriter, type GuardPorts, type NeededFiles, type OtherWriterError } from './guard.js'
 import type { LogFile, LogReader, StoredCheckpoint } from './log-layouts.js'
 
 type Found = StoredCheckpoint & LogFile & { readonly storeId: number }

@@ -2,14 +2,12 @@
 import { assert } from '../../common/assert.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
 import type { Random } from '../../common/env.js'
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import type { EncryptPart } from '../../kvproto/backup/log-keys.js'
 import type { RegistryStep } from '../../meta/registry-journal.js'
 import type { CheckpointSpan, LogPublication, LogTask } from '../../wire/log-backup-messages.js'
-import { LogFormatError } from '../format/codec.js'
-import type { LogCodec } from '../format/codec.js'
+import { LogFormatError, type LogCodec } from '../format/codec.js'
 import {
   dataPathOf,
   decodeCheckpoint,
@@ -25,8 +23,9 @@ import {
   parseMetaName,
   startedPath,
   stepNameOf,
+  type LogCheckpoint,
+  type MetaFile,
 } from '../format/continuous.js'
-import type { LogCheckpoint, MetaFile } from '../format/continuous.js'
 import { LogFileWriter } from '../format/log-file.js'
 import { encodeMetadata, truncatedTsOf } from '../format/metadata.js'
 import type { InexactSpan } from './inexact-spans.js'
@@ -127,7 +126,8 @@ const padded = (value: number): string => String(value).padStart(2, '0')
 /** `YYYYMMDD/HH` in UTC. It counts in eras of 400 years that start in March. */
 export function hourFolderOf(ms: number): string {
   const days = Math.floor(ms / dayMs) + 719_468
-  const [era, ofEra] = [Math.floor(days / 146_097), days % 146_097]
+  const era = Math.floor(days / 146_097)
+  const ofEra = days % 146_097
   const leapDays = Math.floor(ofEra / 1_460) - Math.floor(ofEra / 36_524) + Math.floor(ofEra / 146_096)
   const years = Math.floor((ofEra - leapDays) / 365)
   const ofYear = ofEra - (365 * years + Math.floor(years / 4) - Math.floor(years / 100))

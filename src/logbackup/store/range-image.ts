@@ -3,25 +3,18 @@ import type { Region } from '../../common/cluster/region.js'
 import { emptyBytes, equalBytes, toHex } from '../../common/encoding/bytes.js'
 import { errorText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
-import { peerId } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
-import { afterKey } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { peerId, type Ts } from '../../common/ids.js'
+import { afterKey, type KeyRange } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
 import { readTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
-import { knob } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
-import { ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
-import { Cf } from '../../engine/api.js'
-import type { ScanPage, ValuesPage } from '../../engine/api.js'
+import { knob, type KnobValues } from '../../common/knobs.js'
+import { ok, type Result } from '../../common/result.js'
+import { Cf, type ScanPage, type ValuesPage } from '../../engine/api.js'
 import { isIngestedAfter } from '../../meta/files/ingest-history.js'
 import { engineKeyOfVersion, versionBound, versionKey } from '../../mvcc/keys.js'
-import { packedNewerRows } from '../../mvcc/packed-changes.js'
-import type { NewerRows } from '../../mvcc/packed-changes.js'
+import { packedNewerRows, type NewerRows } from '../../mvcc/packed-changes.js'
 import { decodeWrite, isBehindFence, isData, WriteType } from '../../mvcc/write.js'
-import { readLater } from '../../store/api.js'
-import type { RegionStore, RegionView } from '../../store/api.js'
+import { readLater, type RegionStore, type RegionView } from '../../store/api.js'
 import { readPacked, readValues } from '../../txn/records.js'
 import type { LoggedChange } from '../format/entries.js'
 
@@ -114,10 +107,8 @@ export async function* rangeImage(
       found = key
       if (commitTs < oldestTs || (isStamped && write.startTs !== commitTs)) continue
       const isDelete = write.type === WriteType.Delete || isBehindFence(write, ts)
-      const [change, value] = [
-        { key, startTs: write.startTs, commitTs, isDelete },
-        isDelete ? emptyBytes : write.shortValue,
-      ]
+      const change = { key, startTs: write.startTs, commitTs, isDelete }
+      const value = isDelete ? emptyBytes : write.shortValue
       if (value === undefined) long.push(change)
       else complete.push({ ...change, value })
     }

@@ -3,8 +3,7 @@ import type { Region } from '../../common/cluster/region.js'
 import { reportException } from '../../common/containment.js'
 import { compareBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { intersection, overlaps } from '../../common/keys/key-range.js'
+import { type KeyRange, intersection, overlaps } from '../../common/keys/key-range.js'
 import {
   destructionsAfter,
   exactDestructions,
@@ -13,13 +12,11 @@ import {
   isIngestedAfter,
   lastBeginningOf,
   mayHaveDestruction,
+  type IngestedRange,
 } from '../../meta/files/ingest-history.js'
-import type { IngestedRange } from '../../meta/files/ingest-history.js'
-import { physicalOf } from '../../common/ids.js'
-import type { RegionId, Ts } from '../../common/ids.js'
+import { physicalOf, type RegionId, type Ts } from '../../common/ids.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import type { RegionStore } from '../../store/api.js'
 import { without } from '../../txn/ingest/followed-keys.js'
 import type { ChangeSession, ChangeStream, StreamError, Subscription } from '../../txn/stream/api.js'
@@ -28,10 +25,8 @@ import type { LoggedChange } from '../format/entries.js'
 import { coalesced, coveredTs, reachAbove, spansOutside } from '../spans.js'
 import { sleep } from './api.js'
 import { FeedPosition } from './feed-position.js'
-import { InexactSpans } from './inexact-spans.js'
-import type { InexactSpan } from './inexact-spans.js'
-import { imageKnobs, rangeImage } from './range-image.js'
-import type { ImageRequest } from './range-image.js'
+import { InexactSpans, type InexactSpan } from './inexact-spans.js'
+import { imageKnobs, rangeImage, type ImageRequest } from './range-image.js'
 import type { TaskKeys } from './task-keys.js'
 
 /** Takes the changes of all regions. Keys are engine keys. */

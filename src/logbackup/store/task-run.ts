@@ -5,8 +5,7 @@ import { emptyBytes, equalBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { backoffMs } from '../../common/flow/backoffs.js'
 import { ExternalStorageError } from '../../meta/files/external-storage.js'
-import { composeTs, physicalOf } from '../../common/ids.js'
-import type { RegionId, Ts } from '../../common/ids.js'
+import { composeTs, physicalOf, type RegionId, type Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import type { EncryptPart, WritingKeys } from '../../kvproto/backup/log-keys.js'
@@ -17,18 +16,21 @@ import type { CheckpointSpan, LogTask } from '../../wire/log-backup-messages.js'
 import type { Responses } from '../../wire/messages.js'
 import { continuousTaskName } from '../etcd-keys.js'
 import { usualPartBytes } from '../format/log-file.js'
-import { decodeTask, encodeFailure } from '../task-info.js'
-import type { TaskDefinition } from '../task-info.js'
-import { sleep } from './api.js'
-import type { LogBackupHost, LogStorage } from './api.js'
-import { OtherWriterError } from './guard.js'
-import type { Guard, GuardPorts } from './guard.js'
+import { decodeTask, encodeFailure, type TaskDefinition } from '../task-info.js'
+import { sleep, type LogBackupHost, type LogStorage } from './api.js'
+import { OtherWriterError, type Guard, type GuardPorts } from './guard.js'
 import { LocationGuard } from './location-guard.js'
-import { Batch, brLayout, ContinuousLayout } from './log-layouts.js'
-import type { LogFile, LogLayout, LogReader, OnUnreadable } from './log-layouts.js'
+import {
+  Batch,
+  brLayout,
+  ContinuousLayout,
+  type LogFile,
+  type LogLayout,
+  type LogReader,
+  type OnUnreadable,
+} from './log-layouts.js'
 import { RegionFeeds } from './region-feeds.js'
-import { brKeys, continuousKeys } from './task-keys.js'
-import type { TaskKeys } from './task-keys.js'
+import { brKeys, continuousKeys, type TaskKeys } from './task-keys.js'
 import { WriteOnceGuard } from './write-once-guard.js'
 
 export interface Counters {
@@ -267,7 +269,8 @@ export class TaskRun {
     for (const { position } of feeds.all) newestTs = laterTs(newestTs, position.loggedTs)
     const multipleTs = composeTs(physicalOf(newestTs) - (physicalOf(newestTs) % intervalMs), 0)
     const targetTs = this.#wantedTs <= newestTs ? laterTs(multipleTs, this.#wantedTs) : multipleTs
-    let [isAnyReady, isAnyLate] = [false, false]
+    let isAnyReady = false
+    let isAnyLate = false
     for (const { position } of feeds.all) {
       if (position.flushedTs >= targetTs) continue
       if (position.loggedTs >= targetTs) isAnyReady = true

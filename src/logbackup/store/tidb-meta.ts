@@ -11,7 +11,8 @@ import type { KeyRange } from '../../common/keys/key-range.js'
 export type TxnPages = (range: KeyRange, ts: Ts | 'latest') => AsyncIterable<{ readonly rows: readonly Row[] }>
 
 const mark = utf8('m')
-const [stringType, hashType] = [utf8('\0\0\0\0\0\0\0s'), utf8('\0\0\0\0\0\0\0h')]
+const stringType = utf8('\0\0\0\0\0\0\0s')
+const hashType = utf8('\0\0\0\0\0\0\0h')
 const hashPrefix = (hash: string): Uint8Array => concatBytes(mark, encodeBytes(utf8(hash)), hashType)
 
 /** The field that a key names; undefined if it is not the key of a hash. */

@@ -9,8 +9,7 @@ import { ignore } from '../../common/assert.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import type { LogPublication, LogTask } from '../../wire/log-backup-messages.js'
 import { identityPath, landmarksAfter, numberedGroupSize } from '../format/continuous.js'
-import { Guard, noting, otherWriter } from './guard.js'
-import type { GuardPorts, NeededFiles } from './guard.js'
+import { Guard, noting, otherWriter, type GuardPorts, type NeededFiles } from './guard.js'
 import type { ContinuousLayout, LogReader, StoredCheckpoint } from './log-layouts.js'
 
 /** The file `noticeName` is written again after this many checkpoints, if it has expired. */

@@ -4,18 +4,13 @@
  */
 import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { compareBytes, concatBytes, equalBytes, utf8 } from '../../common/encoding/bytes.js'
-import { ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
-import { afterKey, containsKey, overlaps } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { ts, type Ts } from '../../common/ids.js'
+import { afterKey, containsKey, overlaps, type KeyRange } from '../../common/keys/key-range.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
 import { knob } from '../../common/knobs.js'
-import { changedFloors, readFloors, writeFloors } from './raised-floors.js'
-import type { RaisedFloors } from './raised-floors.js'
-import { changedSeals, readSeal, sealsWithin, writeSeal } from './range-seals.js'
-import type { Seal } from './range-seals.js'
-import { coalescedDeletes, readDeletes, writeDeletes } from './replayed-deletes.js'
-import type { ReplayedDeletes } from './replayed-deletes.js'
+import { changedFloors, readFloors, writeFloors, type RaisedFloors } from './raised-floors.js'
+import { changedSeals, readSeal, sealsWithin, writeSeal, type Seal } from './range-seals.js'
+import { coalescedDeletes, readDeletes, writeDeletes, type ReplayedDeletes } from './replayed-deletes.js'
 
 /** What a log backup needs to tell an ingest from the others in its range, long after it (docs/design/log-backup.md#ingests). */
 export interface IngestBounds {
@@ -411,7 +406,8 @@ function fromStoredOrder(stored: readonly IngestedRange[]): IngestedRange[] {
     equalBytes(one.end, next.end) &&
     one.oldestTs === next.oldestTs &&
     one.ingestedTs === next.ingestedTs
-  const [first, last] = [steps.indexOf(true), steps.lastIndexOf(true)]
+  const first = steps.indexOf(true)
+  const last = steps.lastIndexOf(true)
   return stored
     .map((one, at) => ({ ...one, ...stampOf(at > first) }))
     .filter((one, at) => at !== last || !isSeparator(one, stored[at + 1]))
@@ -491,7 +487,8 @@ export function decodeIngestNote(bytes: Uint8Array): IngestNote {
   const watched: KeyRange[] = []
   const kind = reader.choice(noteKinds)
   if (kind === 'pause') {
-    const [pauseTs, oldestTs] = [ts(reader.u64()), ts(reader.u64())]
+    const pauseTs = ts(reader.u64())
+    const oldestTs = ts(reader.u64())
     return { kind, pauseTs, oldestTs, deletes: reader.isAtEnd ? undefined : readDeletes(reader) }
   }
   if (kind === 'floors') return { kind, floors: readFloors(reader) }

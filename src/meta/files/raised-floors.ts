@@ -3,8 +3,7 @@
  * stands for all locks of a transaction in the region, so raising them costs one small write. All functions are pure.
  */
 import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
-import { ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { ts, type Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 
 /** Floors by start timestamp. No guarded lock of that transaction commits at or below its floor. */

@@ -4,10 +4,8 @@
  */
 import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
-import { containsKey, intersection, isBeforeEnd } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { ts, type Ts } from '../../common/ids.js'
+import { containsKey, intersection, isBeforeEnd, type KeyRange } from '../../common/keys/key-range.js'
 
 /** It lies within its region, so that a merge cannot hide that another part of the range was unsealed. */
 export interface Seal extends KeyRange {

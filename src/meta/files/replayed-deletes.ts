@@ -5,8 +5,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { ts, type Ts } from '../../common/ids.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 
 /** The Deletes of one GC pause lie in [start, end) of the engine keys, at or below `newestTs`. */

@@ -38,7 +38,8 @@ export const isCommitKind = (kind: number): boolean => kind <= ReplayKind.longPu
 
 export function replayedRow({ kind, key, ts, startTs, value = emptyBytes }: ReplayedRecord): Row {
   const engineKey = encodeBytes(key)
-  const [keyBytes, headBytes] = [engineKey.length + tsBytes, isCommitKind(kind) ? replayHeadBytes : 1]
+  const keyBytes = engineKey.length + tsBytes
+  const headBytes = isCommitKind(kind) ? replayHeadBytes : 1
   const row = { key: new Uint8Array(keyBytes), value: new Uint8Array(headBytes + value.length) }
   row.key.set(engineKey)
   writeTs(row.key, engineKey.length, ts)

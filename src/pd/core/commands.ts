@@ -1,20 +1,16 @@
 import { unreachable } from '../../common/assert.js'
 import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { OutdatedError } from '../../common/errors.js'
-import { storeId, ts } from '../../common/ids.js'
-import type { StoreId, Ts } from '../../common/ids.js'
+import { storeId, ts, type StoreId, type Ts } from '../../common/ids.js'
 import { readRegion, writeRegion } from '../../common/cluster/region-codec.js'
 import type { Region } from '../../common/cluster/region.js'
-import { readChanges, writeChanges } from '../../meta/registry.js'
-import type { RegistryChange } from '../../meta/registry.js'
+import { readChanges, writeChanges, type RegistryChange } from '../../meta/registry.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { readEtcdCommand, writeEtcdCommand } from './etcd/command-codec.js'
 import type { EtcdCommand } from './etcd/types.js'
-import { readEventBatch, writeEventBatch } from './event-history.js'
-import type { EventBatch } from './event-history.js'
+import { readEventBatch, writeEventBatch, type EventBatch } from './event-history.js'
 import type { BarrierUpdate } from './gc-state.js'
-import { readNodeChange, writeNodeChange } from './stores/node-state.js'
-import type { NodeChange } from './stores/node-state.js'
+import { readNodeChange, writeNodeChange, type NodeChange } from './stores/node-state.js'
 import {
   priorityMin,
   readLabels,
@@ -25,12 +21,10 @@ import {
   writeLabels,
   writeMember,
   writeStore,
+  type PdMember,
 } from './records.js'
-import type { PdMember } from './records.js'
-import { readChange, writeChange } from './rules/placement-state.js'
-import type { PlacementChange } from './rules/placement-state.js'
-import { readSchedulingChange, writeSchedulingChange } from './schedule/scheduling-state.js'
-import type { SchedulingChange } from './schedule/scheduling-state.js'
+import { readChange, writeChange, type PlacementChange } from './rules/placement-state.js'
+import { readSchedulingChange, writeSchedulingChange, type SchedulingChange } from './schedule/scheduling-state.js'
 
 /**
  * The commands that change PD's replicated state. Each is safe to repeat, so a proposer that does not know the outcome retries.
@@ -268,7 +262,8 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
     case 'putStore':
       return { kind, store: readStore(reader) }
     case 'registerStore': {
-      const [store, incarnation] = [readStore(reader), reader.uint()]
+      const store = readStore(reader)
+      const incarnation = reader.uint()
       return { kind, store, incarnation, previous: Array.from({ length: reader.uint() }, () => reader.uint()) }
     }
     case 'setStoreState':
@@ -293,13 +288,11 @@ function readCommand(reader: ByteReader, kind: LoggedCommand['kind']): LoggedCom
     case 'enableFeatures':
       return { kind, features: reader.u64(), ...(!reader.isAtEnd && { historySinceMs: reader.uint() }) }
     case 'gcBarrier': {
-      const [nowMs, owner, from, untilMs, reason] = [
-        reader.uint(),
-        reader.text(),
-        ts(reader.u64()),
-        reader.uint(),
-        reader.text(),
-      ]
+      const nowMs = reader.uint()
+      const owner = reader.text()
+      const from = ts(reader.u64())
+      const untilMs = reader.uint()
+      const reason = reader.text()
       return { kind, nowMs, barrier: { owner, ts: from, untilMs, reason } }
     }
     case 'gcSafePoint':

@@ -1,8 +1,14 @@
 /** The form in which conditions are reported: as problems, events, metrics, and obstacles to a stop. */
-import { adviceFor, conditionTable, conditionText, groupOf, isUnrestartable } from '../../meta/conditions.js'
-import type { Condition, Subject } from '../../meta/conditions.js'
-import type { KnownProblem, Problem } from '../../meta/problems.js'
-import { problemRowOf } from '../../meta/problems.js'
+import {
+  adviceFor,
+  conditionTable,
+  conditionText,
+  groupOf,
+  isUnrestartable,
+  type Condition,
+  type Subject,
+} from '../../meta/conditions.js'
+import { type KnownProblem, type Problem, problemRowOf } from '../../meta/problems.js'
 
 export interface Finding extends Condition {
   readonly subject: Subject

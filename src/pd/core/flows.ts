@@ -1,6 +1,5 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { busiestRows, measures, rowLength, totalsOf } from '../../common/cluster/traffic.js'
-import type { Measure, Traffic } from '../../common/cluster/traffic.js'
+import { busiestRows, measures, rowLength, totalsOf, type Measure, type Traffic } from '../../common/cluster/traffic.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
 import type { RegionRecord } from './regions/region-record.js'
 

@@ -1,9 +1,7 @@
 import type { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import type { RequestError } from '../../common/errors.js'
-import { ts as toTs } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { ts as toTs, type Ts } from '../../common/ids.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { GcBarrier } from '../../wire/messages.js'
 

@@ -1,8 +1,13 @@
 /** Which changes of a keyspace are allowed. The states and their transitions are those of TiKV's PD, but archiving can be undone. */
-import { defaultKeyspace, keyspaceIdMax, noKeyspaceText } from '../../meta/keyspaces.js'
-import type { Keyspace, Keyspaces, KeyspaceState } from '../../meta/keyspaces.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import {
+  defaultKeyspace,
+  keyspaceIdMax,
+  noKeyspaceText,
+  type Keyspace,
+  type Keyspaces,
+  type KeyspaceState,
+} from '../../meta/keyspaces.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { Requests } from '../../wire/messages.js'
 
 type Change = Requests['ChangeKeyspace']

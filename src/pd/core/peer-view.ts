@@ -1,6 +1,5 @@
 import type { StoreId } from '../../common/ids.js'
-import { damagedDownSeconds } from '../../common/cluster/region.js'
-import type { PeerRef } from '../../common/cluster/region.js'
+import { damagedDownSeconds, type PeerRef } from '../../common/cluster/region.js'
 import type { RegionRecord } from './regions/region-record.js'
 import type { StoreView } from './stores/store-view.js'
 

@@ -1,11 +1,8 @@
-import { peerId } from '../../common/ids.js'
-import type { RegionId, StoreId } from '../../common/ids.js'
-import { epochIsStale, haveMajority } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { peerId, type RegionId, type StoreId } from '../../common/ids.js'
+import { epochIsStale, haveMajority, type Region } from '../../common/cluster/region.js'
 import type { RegionRoute } from '../../wire/messages.js'
 import type { ReplicaReport } from '../../wire/maintenance-messages.js'
-import { allKeys, KeyCover } from './regions/key-cover.js'
-import type { Span } from './regions/key-cover.js'
+import { allKeys, KeyCover, type Span } from './regions/key-cover.js'
 import { RegionTree } from './regions/region-tree.js'
 
 export interface Survivor extends ReplicaReport {
@@ -139,7 +136,8 @@ function shareOut(
   served: KeyCover,
   routes: readonly RegionRoute[],
 ): { readonly refounds: readonly RecoveryStep[]; readonly losses: readonly Loss[]; readonly holes: readonly Loss[] } {
-  const [known, recovered] = [new RegionTree(), new KeyCover(sources.map(({ region }) => region))]
+  const known = new RegionTree()
+  const recovered = new KeyCover(sources.map(({ region }) => region))
   for (const { region } of routes) if (recovered.overlaps(region)) known.putRegion(region, peerId(0))
   const claims = [
     ...waiting.map(region => ({ region, source: undefined })),

@@ -1,11 +1,8 @@
 /** What a restore adds to the registry, and what a rebuilt PD takes over from the stores' copies. */
-import { keyspaceOfEntry, keyspacesOf } from '../../meta/keyspaces.js'
-import type { Keyspaces } from '../../meta/keyspaces.js'
-import { Registry } from '../../meta/registry.js'
-import type { RegistryChange } from '../../meta/registry.js'
+import { keyspaceOfEntry, keyspacesOf, type Keyspaces } from '../../meta/keyspaces.js'
+import { Registry, type RegistryChange } from '../../meta/registry.js'
 import type { RequestError } from '../../common/errors.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 
 /** A rebuilt registry starts this far above the newest copy, and so above the copies of stores that did not respond. */
 const revisionMargin = 1 << 20
@@ -19,7 +16,8 @@ function conflictOf(target: Keyspaces, { key, value }: RegistryChange): string |
   if (keyspace === undefined) return `the backup's record of keyspace ${JSON.stringify(key)} is not valid`
   const { id, name, state } = keyspace
   if (state === 'removed') return undefined
-  const [sameId, sameName] = [target.byId(id), target.byName(name)]
+  const sameId = target.byId(id)
+  const sameName = target.byName(name)
   const ours = `the backup has keyspace "${name}" with the number ${id}`
   if (sameName !== undefined && sameName.id !== id) return `${ours}, and the target has it with ${sameName.id}`
   if (sameId === undefined) return undefined

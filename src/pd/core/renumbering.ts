@@ -3,8 +3,7 @@
  * is the usual case after the loss of a site: `karst cluster deploy` has created the same names, in another order.
  */
 import { grantChange, grantsOf } from '../../meta/grants.js'
-import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
-import type { Keyspace } from '../../meta/keyspaces.js'
+import { keyspaceChange, keyspacesOf, type Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
 
 export interface Move {

@@ -2,21 +2,16 @@ import type { StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { majorityOf } from '../../common/quorum.js'
 import { keyBytes } from './key-text.js'
-import { peerViewOf, silenceOf } from './peer-view.js'
-import type { PeerView } from './peer-view.js'
-import { leaderText, rulesOf, sharedLabels } from './placement.js'
-import type { PlacementConfig, PlacementRules } from './placement.js'
+import { peerViewOf, silenceOf, type PeerView } from './peer-view.js'
+import { leaderText, rulesOf, sharedLabels, type PlacementConfig, type PlacementRules } from './placement.js'
 import type { RegionRecord } from './regions/region-record.js'
 import { allows, constraintsText, failedConstraints, isTogether } from './rules/constraints.js'
 import type { CopysetMap } from './rules/copysets.js'
-import { fitRegion, labelsOf, leaderPenalty, nearnessOf, rivalsOf } from './rules/fit.js'
-import type { FitCase, RegionFit } from './rules/fit.js'
-import { isVoting, ruleName } from './rules/rule.js'
-import type { PlacementRule } from './rules/rule.js'
+import { fitRegion, labelsOf, leaderPenalty, nearnessOf, rivalsOf, type FitCase, type RegionFit } from './rules/fit.js'
+import { isVoting, ruleName, type PlacementRule } from './rules/rule.js'
 import { relaxed, unmatchedText } from './rules/unmatched.js'
 import type { StoreLiveness } from './stores/store-liveness.js'
-import { hasSpaceFor, spaceText } from './stores/store-space.js'
-import type { SpaceConfig } from './stores/store-space.js'
+import { hasSpaceFor, spaceText, type SpaceConfig } from './stores/store-space.js'
 import type { StoreView } from './stores/store-view.js'
 
 export interface ReplicaConfig extends SpaceConfig, PlacementConfig {
@@ -127,7 +122,8 @@ export function checkReplicas(
   if (borders.length > 0)
     return { kind: 'splitRegion', keys: borders.map(keyBytes), reason: 'different rules apply to a part of its keys' }
   const given = layout.at(region.start)
-  const [peers, rules] = [views.filter(view => !view.isLost), relaxed(given, stores)]
+  const peers = views.filter(view => !view.isLost)
+  const rules = relaxed(given, stores)
   const voters = views.filter(({ peer }) => peer.role === 'voter')
   const fit = fitRegion({ peers, rules, stores }, region.leaderId)
   const site: Site = { peers, rules, stores, config, region, views, voters, layout, around, fit }

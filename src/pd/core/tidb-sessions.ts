@@ -4,8 +4,7 @@
  */
 import { fromUtf8, prefixEnd, utf8 } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
-import { spanOf } from './etcd/key-history.js'
-import type { KeyHistory, Span } from './etcd/key-history.js'
+import { spanOf, type KeyHistory, type Span } from './etcd/key-history.js'
 
 export const under = (prefix: string): Span => spanOf({ key: utf8(prefix), rangeEnd: prefixEnd(utf8(prefix)) })
 const keyspaceKeys = under('/keyspaces/tidb/')

@@ -71,7 +71,8 @@ const demandOf = ({ atMs, demand, dueAtMs }: Client, nowMs: number): number =>
 
 /** The max-min fair share of `rate` for a client with unlimited demand, among others with these demands. */
 function fairShare(rate: number, demands: readonly number[]): number {
-  let [left, sharers] = [rate, demands.length + 1]
+  let left = rate
+  let sharers = demands.length + 1
   for (const demand of demands.toSorted((one, other) => one - other)) {
     if (demand >= left / sharers) break
     left -= demand

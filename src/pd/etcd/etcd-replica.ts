@@ -1,13 +1,17 @@
 import type { Env } from '../../common/env.js'
 import { ok } from '../../common/result.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import type { ClusterState } from '../core/cluster-state.js'
 import type { EtcdProposal, PdCommand } from '../core/commands.js'
 import type { EtcdResult, EtcdState, Lease } from '../core/etcd/etcd-state.js'
 import { checkTxn, isReadOnly, txnBytes } from '../core/etcd/request-checks.js'
-import { etcdFailures } from '../core/etcd/types.js'
-import type { EtcdCommand, EtcdOutcome, TxnRequest, TxnResponse } from '../core/etcd/types.js'
+import {
+  etcdFailures,
+  type EtcdCommand,
+  type EtcdOutcome,
+  type TxnRequest,
+  type TxnResponse,
+} from '../core/etcd/types.js'
 import type { RaftGroup } from '../group/raft-group.js'
 import { EtcdError } from './etcd-error.js'
 import { LeaseTimers } from './lease-timers.js'

@@ -1,16 +1,17 @@
 /** Single operations on the etcd store, with etcd's defaults for the fields that are left out. */
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { CompareResult, CompareTarget } from '../core/etcd/types.js'
-import type {
-  Compare,
-  DeleteRequest,
-  DeleteResponse,
-  PutRequest,
-  PutResponse,
-  RangeRequest,
-  RangeResponse,
-  RequestOp,
-  ResponseOp,
+import {
+  CompareResult,
+  CompareTarget,
+  type Compare,
+  type DeleteRequest,
+  type DeleteResponse,
+  type PutRequest,
+  type PutResponse,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResponseOp,
 } from '../core/etcd/types.js'
 import type { EtcdMember } from './etcd-replica.js'
 

@@ -1,8 +1,7 @@
 import type { Clock } from '../../common/env.js'
 import { err } from '../../common/result.js'
 import type { EtcdResult } from '../core/etcd/etcd-state.js'
-import { etcdFailures } from '../core/etcd/types.js'
-import type { EtcdCommand, EtcdFailure } from '../core/etcd/types.js'
+import { etcdFailures, type EtcdCommand, type EtcdFailure } from '../core/etcd/types.js'
 
 export const proposalLimits = {
   timeoutMs: 7_000,

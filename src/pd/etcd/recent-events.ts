@@ -1,5 +1,4 @@
-import { eventSize } from '../core/etcd/key-history.js'
-import type { KeyHistory, Version } from '../core/etcd/key-history.js'
+import { eventSize, type KeyHistory, type Version } from '../core/etcd/key-history.js'
 import { etcdLimits } from '../core/etcd/types.js'
 
 /** The size limit is twice that of the largest possible revision, which deletes every key. */

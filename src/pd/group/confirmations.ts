@@ -1,6 +1,5 @@
 import type { Env } from '../../common/env.js'
-import { Quota } from '../../common/flow/quota.js'
-import type { Client, Share } from '../../common/flow/quota.js'
+import { Quota, type Client, type Share } from '../../common/flow/quota.js'
 import type { RaftGroup } from './raft-group.js'
 
 export interface ConfirmationPorts {

@@ -134,7 +134,8 @@ export class LeaderPreference implements Locality {
 
   /** Measures how late the tick is. A process that gets the CPU only in bursts runs most single iterations quickly. */
   onTick(): void {
-    const [beforeMs, nowMs] = [this.#tickedAtMs ?? Infinity, this.#nowMs]
+    const beforeMs = this.#tickedAtMs ?? Infinity
+    const nowMs = this.#nowMs
     this.#tickedAtMs = nowMs
     this.#loopDelayMs = Math.max(this.#loopDelayMs, nowMs - beforeMs - raftTiming(this.#ports.config).tickMs)
   }
@@ -143,7 +144,8 @@ export class LeaderPreference implements Locality {
   sampleEventLoop(): void {
     const { env } = this.#ports
     const cpuMs = (): number => env.clock.cpuMs?.() ?? 0
-    const [sinceMs, sinceCpuMs] = [this.#nowMs, cpuMs()]
+    const sinceMs = this.#nowMs
+    const sinceCpuMs = cpuMs()
     env.setTimer(1, () => {
       env.defer(() => {
         this.#iterations.add(this.#nowMs - sinceMs)
@@ -268,7 +270,8 @@ export class LeaderPreference implements Locality {
 
   #compareRanks(left: number, right: number): number {
     const { priorityOf } = this.#ports
-    const [one, other] = [this.#reportOf(left), this.#reportOf(right)]
+    const one = this.#reportOf(left)
+    const other = this.#reportOf(right)
     const isLeaseAtRisk = Math.max(one.majorityRttMs ?? 0, other.majorityRttMs ?? 0) >= this.#leaseRttMs
     const distanceOf = (report: Report): number =>
       isLeaseAtRisk ? recentDistanceOf(report) : (report.majorityRttMs ?? 0)

@@ -1,24 +1,20 @@
 import { assert } from '../../common/assert.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env, Timer } from '../../common/env.js'
-import { logIndex, peerId, storeId, term } from '../../common/ids.js'
-import type { LogIndex, PeerId, Term } from '../../common/ids.js'
+import { logIndex, peerId, storeId, term, type LogIndex, type PeerId, type Term } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import { guardRecordIn, LogStateKind } from '../../engine/api.js'
-import { decodeConfChange } from '../../raft/confchange/conf-change.js'
-import type { ConfChangeSingle } from '../../raft/confchange/conf-change.js'
+import { decodeConfChange, type ConfChangeSingle } from '../../raft/confchange/conf-change.js'
 import { localAppendThread, localApplyThread } from '../../raft/message.js'
 import { Driver } from '../../raft/driver.js'
 import type { RawNode, ReadState } from '../../raft/raw-node.js'
 import { raftTiming } from '../../raft/timing.js'
-import { EntryType, MessageType } from '../../raft/types.js'
-import type { Entry, Message, RaftSnapshot } from '../../raft/types.js'
+import { EntryType, MessageType, type Entry, type Message, type RaftSnapshot } from '../../raft/types.js'
 import { VoteGuard } from '../../raft/vote-guard.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import { FollowerSyncs } from './follower-syncs.js'
 import type { RaftGroupDependencies, RaftGroupStatus } from './group-ports.js'
-import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut } from './raft-storage.js'
-import type { StateRecord } from './raft-storage.js'
+import { encodeStateRecord, pdRegionId, PdRaftStorage, writeStateAndCut, type StateRecord } from './raft-storage.js'
 import { RecentSamples } from './recent-samples.js'
 import { RoundPacer } from './round-pacer.js'
 import { SnapshotAssembly, SnapshotSender } from './snapshot-pieces.js'
@@ -390,7 +386,8 @@ export class RaftGroup {
       this.#followerSyncs = undefined
       return
     }
-    const [followers, nowMs] = [(this.#followerSyncs ??= new FollowerSyncs()), this.#driver.now()]
+    const followers = (this.#followerSyncs ??= new FollowerSyncs())
+    const nowMs = this.#driver.now()
     if (nowMs - followers.probedAtMs >= stall.handOverMs && this.propose(emptyBytes))
       followers.onProbe(this.voterIds, this.#node.lastIndex, nowMs)
     if (this.handOver(id => followers.isFaster(id, this.stalledMs, nowMs)))
@@ -695,7 +692,8 @@ export class RaftGroup {
     const { isRewriting, liveBytes } = raftLog.space
     const isAwaited = isRewriting === true && liveBytes - this.#savedBytes > compactBytes / 2
     if (this.#isRestoring || !(isDue || isAwaited)) return
-    const [batch, record] = [raftLog.batch(), this.#record()]
+    const batch = raftLog.batch()
+    const record = this.#record()
     this.#unsavedBytes = 0
     this.#savedBytes = record.data.length
     writeStateAndCut(batch, record, this.#storage, isAwaited ? 1 : config.compactKeepEntries)

@@ -1,9 +1,7 @@
 import { assert } from '../../common/assert.js'
 import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
-import { logIndex, peerId, regionId, term } from '../../common/ids.js'
-import type { LogIndex, PeerId, Term } from '../../common/ids.js'
-import { LogStateKind } from '../../engine/api.js'
-import type { LogBatch, RaftLog } from '../../engine/api.js'
+import { logIndex, peerId, regionId, term, type LogIndex, type PeerId, type Term } from '../../common/ids.js'
+import { LogStateKind, type LogBatch, type RaftLog } from '../../engine/api.js'
 import type { ConfState, Entry, HardState, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
 
 /** The id of PD's own group, the only one in its log. */

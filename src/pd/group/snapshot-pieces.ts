@@ -4,8 +4,7 @@
  */
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { limits } from '../../common/flow/limits.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { Knobs, KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type Knobs, type KnobValues } from '../../common/knobs.js'
 import type { Message } from '../../raft/types.js'
 
 const pieceKnobs = {

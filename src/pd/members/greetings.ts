@@ -1,11 +1,8 @@
-import { storeId } from '../../common/ids.js'
-import type { StoreId } from '../../common/ids.js'
+import { storeId, type StoreId } from '../../common/ids.js'
 import { ConditionTracker } from '../../meta/condition-tracker.js'
-import { knownConditions } from '../../meta/conditions.js'
-import type { Condition } from '../../meta/conditions.js'
+import { knownConditions, type Condition } from '../../meta/conditions.js'
 import { ok } from '../../common/result.js'
-import { anyMember, expecting } from '../../transport/api.js'
-import type { RpcChannel, RpcHandler } from '../../transport/api.js'
+import { anyMember, expecting, type RpcChannel, type RpcHandler } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 import type { MemberNode } from '../member-node.js'
 import { roundTripMsMax } from '../group/raft-group.js'
@@ -141,7 +138,8 @@ export class Greetings {
 
   #greet(id: number, request: Requests['GreetMember']): void {
     const { directory, preference, group, env } = this.#node
-    const [url, channel] = [directory.urlOf(id), this.#dial(id)]
+    const url = directory.urlOf(id)
+    const channel = this.#dial(id)
     if (url === undefined || channel === undefined) return
     const sentAtMs = this.#nowMs
     // A late response counts as an interruption, but is still awaited: it shows that the distance has grown.

@@ -1,7 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
-import type { Result } from '../../common/result.js'
+import { type Result, err, ok } from '../../common/result.js'
 import type { Client } from '../../common/flow/quota.js'
-import { err, ok } from '../../common/result.js'
 import type { Member, Requests, Responses } from '../../wire/messages.js'
 import { drawMemberId, MemberChanges } from './member-changes.js'
 import type { MemberNode } from '../member-node.js'

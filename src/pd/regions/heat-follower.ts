@@ -1,7 +1,6 @@
 import type { Env } from '../../common/env.js'
 import { StorageError } from '../../common/errors.js'
-import { attemptOf } from '../../transport/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { attemptOf, type RpcChannel } from '../../transport/api.js'
 import { HeatColumn } from '../core/heat/heat-column.js'
 import { HeatHistory, stepMs } from '../core/heat/heat-history.js'
 

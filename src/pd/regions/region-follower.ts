@@ -1,7 +1,6 @@
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { Clock } from '../../common/env.js'
-import { attemptOf } from '../../transport/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { attemptOf, type RpcChannel } from '../../transport/api.js'
 import type { SyncPosition } from '../../wire/member-messages.js'
 import { RegionTree } from '../core/regions/region-tree.js'
 

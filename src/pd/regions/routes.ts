@@ -1,7 +1,6 @@
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import type { LedRegions } from '../../wire/messages.js'
 import { RegionFeed } from '../core/regions/region-feed.js'
 import type { RegionRecord } from '../core/regions/region-record.js'

@@ -1,7 +1,6 @@
 /** The actions of ChangeScheduling that PD checks and performs in one step: maintenance, and the removal of a node or store. */
 import type { ServerError } from '../../common/errors.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { NodeAction, SchedulingRequest } from '../../wire/schedule-messages.js'
 import type { PdCommand } from '../core/commands.js'
 import type { PdVoter } from '../core/member-hosts.js'

@@ -1,27 +1,22 @@
 /** The scheduling status, explanations and metrics that PD's leader reports. */
 import type { ServerError } from '../../common/errors.js'
-import { regionId, storeId } from '../../common/ids.js'
-import type { RegionId, StoreId } from '../../common/ids.js'
+import { regionId, storeId, type RegionId, type StoreId } from '../../common/ids.js'
 import { obstacleLists, obstaclesOf } from '../../common/obstacles.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
-import { requestsOf } from '../../wire/schedule-messages.js'
-import type {
-  DecisionRecord,
-  Explanation,
-  HotRegion,
-  OperatorRecord,
-  SchedulingStatus,
-  StoreStatus,
+import { err, ok, type Result } from '../../common/result.js'
+import {
+  requestsOf,
+  type DecisionRecord,
+  type Explanation,
+  type HotRegion,
+  type OperatorRecord,
+  type SchedulingStatus,
+  type StoreStatus,
 } from '../../wire/schedule-messages.js'
 import type { Coordinator } from '../scheduling/coordinator.js'
-import { problemOf, stopBars } from '../core/findings.js'
-import type { Finding } from '../core/findings.js'
-import { pdQuorumObstacles, votersOnHostOf } from '../core/member-hosts.js'
-import type { PdVoter } from '../core/member-hosts.js'
+import { problemOf, stopBars, type Finding } from '../core/findings.js'
+import { pdQuorumObstacles, votersOnHostOf, type PdVoter } from '../core/member-hosts.js'
 import { nodeStatuses } from '../core/stores/node-status.js'
-import { noNodeText } from '../core/stores/nodes.js'
-import type { NodeView } from '../core/stores/nodes.js'
+import { noNodeText, type NodeView } from '../core/stores/nodes.js'
 import type { Steps } from '../core/steps.js'
 import { historyMax, noteOf, recordOf } from '../core/operators/operator-history.js'
 import type { Decision } from '../core/schedule/decisions.js'

@@ -4,8 +4,7 @@ import { Histogram } from '../../common/metrics/histogram.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { LedRegions } from '../../wire/messages.js'
-import { scatterName } from '../../wire/schedule-messages.js'
-import type { StoreLoad } from '../../wire/schedule-messages.js'
+import { scatterName, type StoreLoad } from '../../wire/schedule-messages.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
@@ -19,8 +18,7 @@ import { Cooldowns } from '../core/schedule/cooldowns.js'
 import { Decisions } from '../core/schedule/decisions.js'
 import { HotRegions } from '../core/schedule/hot-regions.js'
 import { placeOf } from '../core/schedule/moves.js'
-import { Round } from '../core/schedule/round.js'
-import type { Cluster, Scheduler } from '../core/schedule/round.js'
+import { Round, type Cluster, type Scheduler } from '../core/schedule/round.js'
 import { Scatterer } from '../core/schedule/scatterer.js'
 import { isEviction } from '../core/schedule/scheduler-names.js'
 import { createScheduler, needsAllRegions } from '../core/schedule/schedulers.js'
@@ -320,7 +318,9 @@ export class Coordinator {
       nowMs,
       cluster: { cooldowns, conditions, heat, operators },
     } = this
-    const [regionId, from, to] = [after.regionId, before.leaderStore, after.leaderStore]
+    const regionId = after.regionId
+    const from = before.leaderStore
+    const to = after.leaderStore
     this.moves.observe(before, after, nowMs)
     if (before.confVer !== after.confVer) cooldowns.changed(regionId, 'replica', nowMs)
     if (from === to || from === undefined || to === undefined) return
@@ -351,7 +351,8 @@ export class Coordinator {
     // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
     if (operator.kind !== 'transferLeader') return
-    const [from, to] = [this.#port.tree.byId(operator.regionId)?.leaderStore, operator.peer.storeId]
+    const from = this.#port.tree.byId(operator.regionId)?.leaderStore
+    const to = operator.peer.storeId
     conditions.doubt(to, 'did not complete a leader transfer')
     if (from !== undefined && cause === 'notTaken') conditions.refusals.failed(from, to, nowMs)
   }

@@ -1,6 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import { ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { ok, type Result } from '../../common/result.js'
 import { defaultHostParents } from '../../meta/nodes.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'

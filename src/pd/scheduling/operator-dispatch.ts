@@ -2,8 +2,7 @@ import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Operator, RegionBeat, Responses } from '../../wire/messages.js'
 import { isBegun } from '../core/operators/operator-steps.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
-import { Lazy } from './replica-scheduler.js'
-import type { ReplicaScheduler } from './replica-scheduler.js'
+import { Lazy, type ReplicaScheduler } from './replica-scheduler.js'
 
 export interface DispatchPort {
   readonly tree: RegionTree
@@ -81,7 +80,8 @@ export class OperatorDispatch {
     const views = new Lazy(() => scheduler.storeViews())
     const operators: Operator[] = []
     for (const regionId of this.#due.get(store) ?? []) {
-      const [region, step] = [tree.byId(regionId), scheduler.operators.of(regionId)]
+      const region = tree.byId(regionId)
+      const step = scheduler.operators.of(regionId)
       if (region?.leaderStore !== store || step === undefined || !this.#isDue(step) || isBegun(step, region)) continue
       if (scheduler.operatorFor(region, views) !== undefined && operators.push(step) === operatorsMax) break
     }

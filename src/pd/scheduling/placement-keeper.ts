@@ -4,8 +4,7 @@ import type { Env } from '../../common/env.js'
 import { listText, noStoreText } from '../../common/error-text.js'
 import type { RequestError, ServerError } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { Requests } from '../../wire/messages.js'
 import type { PdConfig } from '../config.js'
 import type { ClusterState, CommandResult } from '../core/cluster-state.js'
@@ -170,7 +169,8 @@ export class PlacementKeeper {
     if (this.#pending > 0) return false
     const repaired = (key: string): string => keyText(txnBoundaryOf(keyBytes(key)))
     const changes = [...state.rules.values()].flatMap((rule): PlacementChange[] => {
-      const [start, end] = [repaired(rule.start), repaired(rule.end)]
+      const start = repaired(rule.start)
+      const end = repaired(rule.end)
       if (start === rule.start && end === rule.end) return []
       const isEmpty = end !== '' && end <= start
       this.#ports.env.log('warn', 'pd.rule-repair', {

@@ -3,14 +3,20 @@ import { listText } from '../../common/error-text.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
-import { isSmall, validateMerge, mergePlan, missingStores, targetFor, tenantRefusal } from '../core/merge-checker.js'
-import type { MergeBounds, MergeConfig, MergeOperator } from '../core/merge-checker.js'
-import { secondVoterRefusal } from '../core/stores/nodes.js'
-import type { NodeOf } from '../core/stores/nodes.js'
-import { isBegun } from '../core/operators/operator-steps.js'
-import type { OperatorPlan } from '../core/operators/operator-steps.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
+import {
+  isSmall,
+  validateMerge,
+  mergePlan,
+  missingStores,
+  targetFor,
+  tenantRefusal,
+  type MergeBounds,
+  type MergeConfig,
+  type MergeOperator,
+} from '../core/merge-checker.js'
+import { secondVoterRefusal, type NodeOf } from '../core/stores/nodes.js'
+import { isBegun, type OperatorPlan } from '../core/operators/operator-steps.js'
 import type { Operators, PendingOperator } from '../core/operators/operators.js'
 import type { RegionLabels } from '../core/regions/region-labels.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
@@ -124,7 +130,8 @@ export class RegionMerger {
 
   /** @returns undefined if either region has changed since the request was checked */
   planFor({ regionId, target: id }: MergeOperator, ids: readonly number[]): OperatorPlan | undefined {
-    const [source, target] = [this.#port.tree.byId(regionId), this.#port.tree.byId(id)]
+    const source = this.#port.tree.byId(regionId)
+    const target = this.#port.tree.byId(id)
     if (source === undefined || target === undefined || this.#mistake(source, target) !== undefined) return undefined
     return missingStores(source, target).length === ids.length ? mergePlan(source, target, ids) : undefined
   }

@@ -1,13 +1,9 @@
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { IdSet } from '../quorum/id-set.js'
-import { Progress } from '../tracker/progress.js'
-import type { ProgressLimits } from '../tracker/progress.js'
-import { isJoint } from '../tracker/tracker.js'
-import type { TrackerConfig } from '../tracker/tracker.js'
+import { Progress, type ProgressLimits } from '../tracker/progress.js'
+import { isJoint, type TrackerConfig } from '../tracker/tracker.js'
 import type { NodeId } from '../types.js'
-import { entersJoint, leavesJoint } from './conf-change.js'
-import type { ConfChangeSingle, ConfChangeV2 } from './conf-change.js'
+import { entersJoint, leavesJoint, type ConfChangeSingle, type ConfChangeV2 } from './conf-change.js'
 
 export type ConfChangeError =
   | 'alreadyJoint'

@@ -1,8 +1,7 @@
 import { assert } from '../../common/assert.js'
 import { copyBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import { unboxed } from '../../common/ids.js'
-import { EntryType } from '../types.js'
-import type { NodeId } from '../types.js'
+import { EntryType, type NodeId } from '../types.js'
 
 export type ConfChangeType = 'addNode' | 'removeNode' | 'updateNode' | 'addLearner'
 

@@ -2,8 +2,7 @@ import { ok } from '../../common/result.js'
 import type { ProgressLimits } from '../tracker/progress.js'
 import { emptyTrackerConfig } from '../tracker/tracker.js'
 import type { ConfState, NodeId } from '../types.js'
-import { Changer } from './changer.js'
-import type { ChangeResult, Membership } from './changer.js'
+import { Changer, type ChangeResult, type Membership } from './changer.js'
 import type { ConfChangeSingle, ConfChangeType } from './conf-change.js'
 
 /**

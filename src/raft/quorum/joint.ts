@@ -1,6 +1,11 @@
 import type { IdSet } from './id-set.js'
-import { majorityCommittedIndex, majorityVoteResult } from './majority.js'
-import type { AckedIndexes, VoteResult, Votes } from './majority.js'
+import {
+  majorityCommittedIndex,
+  majorityVoteResult,
+  type AckedIndexes,
+  type VoteResult,
+  type Votes,
+} from './majority.js'
 
 /**
  * Two majorities that must both agree (Ongaro §4.3). `outgoing` is empty outside of a joint configuration.

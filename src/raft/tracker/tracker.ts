@@ -1,6 +1,5 @@
 import { IdSet } from '../quorum/id-set.js'
-import { jointCommittedIndex, jointVoteResult } from '../quorum/joint.js'
-import type { JointVoters } from '../quorum/joint.js'
+import { jointCommittedIndex, jointVoteResult, type JointVoters } from '../quorum/joint.js'
 import type { AckedIndexes, VoteResult, Votes } from '../quorum/majority.js'
 import type { ConfState, NodeId } from '../types.js'
 import type { Progress, ProgressLimits } from './progress.js'

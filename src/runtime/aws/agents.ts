@@ -2,12 +2,9 @@
 import { once, setMaxListeners } from 'node:events'
 import http from 'node:http'
 import https from 'node:https'
-import { connect, isIP } from 'node:net'
-import type { Socket } from 'node:net'
-import { connect as connectTls } from 'node:tls'
-import type { TLSSocket } from 'node:tls'
-import { isSocks, proxyFor } from './proxies.js'
-import type { Destination } from './proxies.js'
+import { connect, isIP, type Socket } from 'node:net'
+import { connect as connectTls, type TLSSocket } from 'node:tls'
+import { isSocks, proxyFor, type Destination } from './proxies.js'
 import { drainMsOf } from './transfer-limit.js'
 import { expireRoots, trustedRoots } from './trusted-roots.js'
 import { authorizationOf, tunnelByHttp, tunnelBySocks } from './tunnels.js'
@@ -39,7 +36,8 @@ const timedOut = (what: string): Error => Object.assign(new Error(what), { code:
 
 export function awsAgent(isTls: boolean, limits: AgentLimits): object {
   const agent = new (isTls ? https : http).Agent(pooling) as unknown as AgentHooks
-  const [addRequest, destroy] = [agent.addRequest.bind(agent), agent.destroy.bind(agent)]
+  const addRequest = agent.addRequest.bind(agent)
+  const destroy = agent.destroy.bind(agent)
   const destinationOf = ({ host, port }: Target): Destination => ({ isTls, host, port: Number(port) })
   const closed = new AbortController()
   setMaxListeners(0, closed.signal)

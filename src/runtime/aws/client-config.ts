@@ -1,8 +1,7 @@
 /** What the clients of S3 and KMS have in common: their endpoint, credentials, connections and retries. */
 import type { S3ClientConfig } from '@aws-sdk/client-s3'
 import { backoffMs } from '../../common/flow/backoffs.js'
-import { awsAgent } from './agents.js'
-import type { AgentLimits } from './agents.js'
+import { awsAgent, type AgentLimits } from './agents.js'
 import { notImplementedStatus, requestTimeoutStatus, statusOf } from './status.js'
 
 export interface AwsOptions {

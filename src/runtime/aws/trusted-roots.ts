@@ -1,8 +1,7 @@
 /** The CAs that S3 and KMS servers are checked against: those that Node trusts, and those that BR trusts on the same host. */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createSecureContext, rootCertificates } from 'node:tls'
-import type { SecureContext } from 'node:tls'
+import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls'
 import type { Variables } from './proxies.js'
 
 /** Where Linux distributions keep the system's CAs. */
@@ -28,7 +27,8 @@ const reloadMsMin = 10_000
 
 export function trustedRoots(variables: Variables): Promise<SecureContext> {
   const given = (name: string): string[] => [variables[name] ?? ''].filter(value => value !== '')
-  const [file, folderList] = [given('SSL_CERT_FILE'), given('SSL_CERT_DIR')]
+  const file = given('SSL_CERT_FILE')
+  const folderList = given('SSL_CERT_DIR')
   const files = [...given('AWS_CA_BUNDLE'), ...given('NODE_EXTRA_CA_CERTS'), ...(file.length > 0 ? file : systemFiles)]
   const folders = folderList[0]?.split(':') ?? systemFolders
   const key = JSON.stringify([files, folders])

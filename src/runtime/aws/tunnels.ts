@@ -1,9 +1,7 @@
 /** Turns a connection to a proxy into one to the destination. No error has the proxy's password. */
 import { addAbortListener, once } from 'node:events'
-import { maxHeaderSize, request } from 'node:http'
-import type { IncomingMessage } from 'node:http'
-import { isIPv6 } from 'node:net'
-import type { Socket } from 'node:net'
+import { maxHeaderSize, request, type IncomingMessage } from 'node:http'
+import { isIPv6, type Socket } from 'node:net'
 import { unescape } from 'node:querystring'
 import { SocksClient } from 'socks'
 import type { Destination } from './proxies.js'

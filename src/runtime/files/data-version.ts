@@ -50,7 +50,8 @@ export function logEncryptionOf(folder: string): 'on' | 'off' | 'unused' {
 
 /** Checks the folder's format without writing. @throws StartupError('dataDirTooNew') */
 export function refuseNewerFolder(folder: string, identityFile: string): void {
-  const [identityPath, logPath] = [join(folder, identityFile), join(folder, raftLogHeader.path)]
+  const identityPath = join(folder, identityFile)
+  const logPath = join(folder, raftLogHeader.path)
   const newest = identityFile === 'STORE.json' ? storeFormatMax : folderFormat
   refuseNewerIdentity(readOrEmpty(identityPath).toString(), identityPath, newest)
   const header = readOrEmpty(logPath)

@@ -4,8 +4,7 @@ import { ignore } from '../../common/assert.js'
 import { StorageError } from '../../common/errors.js'
 import { lockFile } from '../../engine/native.js'
 import { readFileIfThere } from './files.js'
-import { DataDirError } from '../process/startup-error.js'
-import type { StartupError } from '../process/startup-error.js'
+import { DataDirError, type StartupError } from '../process/startup-error.js'
 
 /**
  * The `LOCK` file of a data directory. The kernel holds the lock while its owner lives, and the file has the owner's pid for

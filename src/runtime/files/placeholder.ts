@@ -2,8 +2,7 @@ import { execFile } from 'node:child_process'
 import { lstatSync } from 'node:fs'
 import { join } from 'node:path'
 import { ignore } from '../../common/assert.js'
-import { isCode, removeFile } from './files.js'
-import type { DiskSpace } from './files.js'
+import { isCode, removeFile, type DiskSpace } from './files.js'
 
 /** The file is created only if the free space is this many times its size. It is released when less than half its size is free. */
 const fitsTimes = 8

@@ -1,5 +1,4 @@
-import { statSync } from 'node:fs'
-import type { Stats } from 'node:fs'
+import { statSync, type Stats } from 'node:fs'
 import { ignore } from '../../common/assert.js'
 import { shellWord } from '../../common/shell.js'
 

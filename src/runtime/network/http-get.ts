@@ -1,5 +1,4 @@
-import { get } from 'node:http'
-import type { ClientRequest, RequestOptions } from 'node:http'
+import { get, type ClientRequest, type RequestOptions } from 'node:http'
 import { get as getTls } from 'node:https'
 import type { TlsCredentials } from '../../transport/tls/credentials.js'
 import { hostOf } from './advertise.js'

@@ -36,7 +36,8 @@ const unlessMissing = (error: unknown): undefined => {
 
 /** Deletes the copies beyond the limits. It leaves every other file alone, such as the copies that logrotate has made. */
 export async function pruneCopies(file: string, { daysMax, copiesMax }: RotationLimits, nowMs: number): Promise<void> {
-  const [folder, own] = [dirname(file), basename(file)]
+  const folder = dirname(file)
+  const own = basename(file)
   const names = (await readdir(folder)).filter(name => name.startsWith(own) && copySuffix.test(name.slice(own.length)))
   for (const [newer, name] of names.sort().reverse().entries()) {
     const stats = await lstat(join(folder, name)).catch(unlessMissing)
@@ -69,10 +70,12 @@ export async function rotateIfDue(
  * @param onFailure  called when a check fails after one that did not
  */
 export function keepRotating(current: () => RotatedLog | undefined, onFailure: (reason: string) => void): void {
-  let [isChecking, hasFailed] = [false, false]
+  let isChecking = false
+  let hasFailed = false
   let pruned = { atMs: 0, settings: '' }
   const check = async (log: RotatedLog): Promise<void> => {
-    const [nowMs, settings] = [Date.now(), JSON.stringify([log.file, log.limits])]
+    const nowMs = Date.now()
+    const settings = JSON.stringify([log.file, log.limits])
     const isRotated = await rotateIfDue(log, nowMs)
     if (!log.isOwner || !(isRotated || settings !== pruned.settings || nowMs - pruned.atMs >= pruneMs)) return
     pruned = { atMs: nowMs, settings }

@@ -1,10 +1,8 @@
 import { createRequire } from 'node:module'
 import type * as pinoLibrary from 'pino'
 import type { LogFields, LogLevel } from '../../common/env.js'
-import { keepRotating } from './log-rotation.js'
-import type { RotationLimits } from './log-rotation.js'
-import { openLogOutput } from './log-output.js'
-import type { LogOutput } from './log-output.js'
+import { keepRotating, type RotationLimits } from './log-rotation.js'
+import { openLogOutput, type LogOutput } from './log-output.js'
 import { redactFields } from './redaction.js'
 
 export interface LogOptions {

@@ -9,10 +9,16 @@ import { logEncryptionOf } from '../../runtime/files/data-version.js'
 import { syncFolder } from '../../runtime/files/files.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
 import type { SavedKeys } from './key-watch.js'
-import { decodeKeys, readKeysFile, writeKeysFile } from './keys-file.js'
-import type { DataKey, KeysFile } from './keys-file.js'
-import { describeSource, MasterKeyError, masterKeyFor, newMasterKey, syncKeyFile, unsealWith } from './master-key.js'
-import type { MasterKey } from './master-key.js'
+import { decodeKeys, readKeysFile, writeKeysFile, type DataKey, type KeysFile } from './keys-file.js'
+import {
+  describeSource,
+  MasterKeyError,
+  masterKeyFor,
+  newMasterKey,
+  syncKeyFile,
+  unsealWith,
+  type MasterKey,
+} from './master-key.js'
 
 /** Data keys are not rotated while this many are in use. */
 const dataKeysMax = 4_096
@@ -74,7 +80,8 @@ export class DataKeys {
   /** @returns whether the folder has ever been encrypted */
   async #read(settings: EncryptionSettings): Promise<boolean> {
     const folder = this.#folder
-    const [file, log] = [readKeysFile(folder), logEncryptionOf(folder)]
+    const file = readKeysFile(folder)
+    const log = logEncryptionOf(folder)
     if (file !== undefined) await this.#load(file, settings)
     else if (log === 'on') {
       throw new StartupError(

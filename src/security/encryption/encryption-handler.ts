@@ -2,8 +2,7 @@ import { isObject, parseJson } from '../../common/encoding/json.js'
 import { err, ok } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { NodeEncryption } from './node-encryption.js'
-import { rewriteBytesPerSecondMin } from './report.js'
-import type { EncryptionCommand } from './report.js'
+import { rewriteBytesPerSecondMin, type EncryptionCommand } from './report.js'
 
 /** Each command lists the node's files, one after another. */
 const commandsMax = 16

@@ -8,8 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { EncryptionSettings, MasterKeySource } from '../../config/encryption-fields.js'
 import { isCode } from '../../runtime/files/files.js'
 import { keyExposureAt } from '../../runtime/files/secret-mode.js'
-import { describeKey, fingerprintOf, MasterKeyError, readKeyFile } from './master-key.js'
-import type { MasterKey } from './master-key.js'
+import { describeKey, fingerprintOf, MasterKeyError, readKeyFile, type MasterKey } from './master-key.js'
 
 /** What a folder's KEYS.json should be. The object is replaced whenever that changes. */
 export interface SavedKeys {
@@ -50,7 +49,8 @@ export class KeyWatch {
 
   async #check(callsKms: boolean): Promise<void> {
     clearTimeout(this.#timer)
-    const [saved, settings] = [this.#ports.saved(), this.#ports.settings()]
+    const saved = this.#ports.saved()
+    const settings = this.#ports.settings()
     const loss = saved && ((await this.#masterKeyLoss(saved.masterKey, settings, callsKms)) ?? (await fileLoss(saved)))
     if (this.#isClosed) return
     // The result is void if the keys or the settings have changed meanwhile.

@@ -6,8 +6,7 @@ import { keysFileName } from '../../runtime/files/data-folder.js'
 import { refuseNewerIdentity } from '../../runtime/files/data-version.js'
 import { readFileIfThere, removeFile, syncFolder, writeFileDurably } from '../../runtime/files/files.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
-import { describeKey, fingerprintOf, seal } from './master-key.js'
-import type { MasterKey, Sealed } from './master-key.js'
+import { describeKey, fingerprintOf, seal, type MasterKey, type Sealed } from './master-key.js'
 
 export interface DataKey {
   readonly id: number

@@ -5,8 +5,7 @@ import { DecryptCommand, GenerateDataKeyCommand, KMSClient, KMSServiceException 
 import type { KmsKey } from '../../config/encryption-fields.js'
 import { clientConfig, limitedDocument, viaHeaders } from '../../runtime/aws/client-config.js'
 import { requestTimeoutStatus, statusOf } from '../../runtime/aws/status.js'
-import { MasterKeyError } from './master-key.js'
-import type { MasterKey } from './master-key.js'
+import { MasterKeyError, type MasterKey } from './master-key.js'
 
 const keyBytes = 32
 const attemptsMax = 4

@@ -35,7 +35,8 @@ export interface Sealed {
 }
 
 const keyFileBytesMax = 128
-const [ivBytes, authTagLength] = [12, 16]
+const ivBytes = 12
+const authTagLength = 16
 
 export const describeSource = (source: MasterKeySource): string =>
   source.type === 'file' ? `the file ${source.path}` : `the KMS key ${source.keyId}`

@@ -1,10 +1,7 @@
-import { createServer } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
-import { overQuota, Quota } from '../../common/flow/quota.js'
-import type { Client } from '../../common/flow/quota.js'
+import { createServer, type AddressInfo, type Socket } from 'node:net'
+import { overQuota, Quota, type Client } from '../../common/flow/quota.js'
 import { identityOf } from '../../common/roles.js'
-import { refuse, tlsHandshakeRecord } from '../../transport/tls/acceptor.js'
-import type { TlsAcceptor } from '../../transport/tls/acceptor.js'
+import { refuse, tlsHandshakeRecord, type TlsAcceptor } from '../../transport/tls/acceptor.js'
 import { hostOf, portOf } from '../../runtime/network/advertise.js'
 import type { CountedLog } from '../../runtime/network/counted-log.js'
 import { grpcConnectionsMax, openFilesMax } from '../../runtime/process/open-files.js'
@@ -104,7 +101,8 @@ function accept(tcp: Socket, protocols: Protocols): void {
     clearTimeout(deadline)
     leave()
   })
-  let [socket, head] = [tcp, '']
+  let socket = tcp
+  let head = ''
   const turnAway = (status: string, reason: string): void => {
     refusals?.add({ remote: `${tcp.remoteAddress ?? ''}:${tcp.remotePort ?? 0}`, reason })
     refuse(socket, Buffer.from(head, 'latin1'), status, { code: 'Other', reason })

@@ -1,6 +1,5 @@
 /** The gRPC server of a cluster that runs without the addon, which has the real one's HTTP/2. It fails each call, and says why. */
-import { createServer } from 'node:http2'
-import type { ServerHttp2Stream } from 'node:http2'
+import { createServer, type ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { needsAddon } from '#first-use'
 import { ignore } from '../../common/assert.js'

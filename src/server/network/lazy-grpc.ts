@@ -3,8 +3,7 @@ import { hasAddon } from '#first-use'
 import type { Env } from '../../common/env.js'
 import type { GrpcServer } from '../../gateway/grpc/grpc-server.js'
 import { hostOf, isAnyHost, portOf } from '../../runtime/network/advertise.js'
-import { listenGrpc } from './grpc-listener.js'
-import type { GrpcListener, Protocols } from './grpc-listener.js'
+import { listenGrpc, type GrpcListener, type Protocols } from './grpc-listener.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
 
 type Server = Pick<GrpcServer, 'accept' | 'close'>

@@ -8,8 +8,7 @@ import type { ExternalStorages } from '../../kvproto/backup/storage.js'
 import type { FeedSource } from '../../gateway/cdc/feed-service.js'
 import { around, hiding } from '../../gateway/keys/hidden-keys.js'
 import type { Staging } from '../../gateway/import/staging.js'
-import { addressOn, v1KeysOf, recordedView, viewOf } from '../../gateway/keys/key-view.js'
-import type { KeyView, Port } from '../../gateway/keys/key-view.js'
+import { addressOn, v1KeysOf, recordedView, viewOf, type KeyView, type Port } from '../../gateway/keys/key-view.js'
 import type { StoreGrpcOptions } from '../../gateway/kv/store-services.js'
 import { apiLabel, grpcAddressLabel, standardAddressLabel, standardApiLabel } from '../../gateway/store-labels.js'
 import type { TxnPages } from '../../logbackup/store/tidb-meta.js'
@@ -18,12 +17,10 @@ import { dialProblem } from '../../transport/tls/tls-errors.js'
 import type { StoreMeta } from '../../wire/messages.js'
 import { advertised, hostOf, portOf, secondPortStep } from '../../runtime/network/advertise.js'
 import type { StoreSettings } from '../../config/store-schema.js'
-import { openConnection } from '../../client/connect/connection.js'
-import type { Connection } from '../../client/connect/connection.js'
+import { openConnection, type Connection } from '../../client/connect/connection.js'
 import type { DiagnosedNode } from '../../health/diagnostics/service.js'
 import { refusalLog } from '../../runtime/network/counted-log.js'
-import { ConnectionSlots, listenGrpc } from './grpc-listener.js'
-import type { GrpcListener, Protocols } from './grpc-listener.js'
+import { ConnectionSlots, listenGrpc, type GrpcListener, type Protocols } from './grpc-listener.js'
 import { LazyGrpc, listenOrExplain, reachableAddress } from './lazy-grpc.js'
 import type { NodeTls } from '../../security/node-tls.js'
 import { OpenSet } from '../../runtime/network/open-set.js'
@@ -132,7 +129,8 @@ export class StoreGrpc {
    */
   async #listenByDefault(protocols: Protocols, stores: readonly StoreMeta[]): Promise<GrpcListener> {
     const { env, settings, address } = this.#host
-    const [host, port] = [hostOf(settings.address), portOf(settings.address) + secondPortStep]
+    const host = hostOf(settings.address)
+    const port = portOf(settings.address) + secondPortStep
     if (port === secondPortStep) return await listenOrExplain(`${host}:0`, '--standard-grpc-addr', protocols)
     const owner = stores.find(
       store =>

@@ -2,8 +2,7 @@ import { err, ok } from '../../common/result.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import type { RpcHandler } from '../../transport/api.js'
 import { runtimeValues } from '../../config/runtime-keys.js'
-import { bytesPage } from '../../http/status-http.js'
-import type { StatusPage, StatusRequest } from '../../http/status-http.js'
+import { bytesPage, type StatusPage, type StatusRequest } from '../../http/status-http.js'
 
 type Page = (request: StatusRequest) => Promise<StatusPage | undefined>
 

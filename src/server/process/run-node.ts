@@ -1,10 +1,8 @@
 import { HungDiskError, OutdatedError, StorageError } from '../../common/errors.js'
 import type { LiveConfig } from '../../config/live.js'
-import { formatLine } from '../../runtime/process/logging.js'
-import type { NodeLog } from '../../runtime/process/logging.js'
+import { formatLine, type NodeLog } from '../../runtime/process/logging.js'
 import { redactText } from '../../runtime/process/redaction.js'
-import { openServiceManager } from '../../runtime/process/service-manager.js'
-import type { Reported } from '../../runtime/process/service-manager.js'
+import { openServiceManager, type Reported } from '../../runtime/process/service-manager.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
 
 export interface Runnable extends Reported {

@@ -5,8 +5,7 @@ import { ignore } from '../../common/assert.js'
 import { addon } from '../../engine/native.js'
 import type { MemoryOptions } from '../../config/tuning-fields.js'
 import { usableMemoryBytes } from '../../runtime/process/memory-limit.js'
-import { MemoryRelease, releaseCheckMs } from '../../runtime/process/memory-release.js'
-import type { ReleasePort } from '../../runtime/process/memory-release.js'
+import { MemoryRelease, releaseCheckMs, type ReleasePort } from '../../runtime/process/memory-release.js'
 import { workerNodeFlags } from './nodejs-flags.js'
 
 /** Sizes the workers' heaps, sets malloc's thresholds unless glibc's own variables do, and returns unused memory from now on. */

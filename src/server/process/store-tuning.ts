@@ -2,8 +2,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { addon } from '../../engine/native.js'
 import { defaultTuning } from '../../config/tuning-fields.js'
 import { measureBusyTime } from '../../runtime/process/busy-clock.js'
-import { growthPercentOf } from '../../runtime/process/heap-growth.js'
-import type { HeapGrowth } from '../../runtime/process/heap-growth.js'
+import { growthPercentOf, type HeapGrowth } from '../../runtime/process/heap-growth.js'
 import { detectCompetition } from '../../runtime/process/shared-cores.js'
 
 export interface TunedProcess {

@@ -1,24 +1,21 @@
 import type { Condition } from '../../meta/conditions.js'
-import { claimOf, noResourceControl, trustedHints } from '../../meta/resource-control.js'
-import type { ResourceControl } from '../../meta/resource-control.js'
+import { claimOf, noResourceControl, trustedHints, type ResourceControl } from '../../meta/resource-control.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import { AdmissionQueue, expired } from '../../common/flow/admission-queue.js'
 import { admissionLimits } from '../../common/flow/admission/limits.js'
 import { SlowWrites } from '../../common/flow/admission/slow-writes.js'
-import { asHeartbeat, ticketOf } from '../../common/flow/admission/ticket.js'
-import type { History, Ticket } from '../../common/flow/admission/ticket.js'
+import { asHeartbeat, ticketOf, type History, type Ticket } from '../../common/flow/admission/ticket.js'
 import { TransactionAges } from '../../common/flow/admission/transaction-ages.js'
-import { backgroundClaim } from '../../common/flow/claim.js'
-import type { Claim } from '../../common/flow/claim.js'
-import { transactionMsOf } from '../../common/flow/waiting-request.js'
-import type {
-  BacklogCounts,
-  DatedRequest,
-  EarlyAdmission,
-  Placement,
-  Refusal,
-  WaitingRequest,
+import { backgroundClaim, type Claim } from '../../common/flow/claim.js'
+import {
+  transactionMsOf,
+  type BacklogCounts,
+  type DatedRequest,
+  type EarlyAdmission,
+  type Placement,
+  type Refusal,
+  type WaitingRequest,
 } from '../../common/flow/waiting-request.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { keyspaceShareOf } from '../../common/keys/keyspace-share.js'
@@ -26,8 +23,7 @@ import type { Coprocessor, CoprocessorRequest, CoprocessorResult } from '../../c
 import type { RpcHandler, RpcHandlerContext } from '../../transport/api.js'
 import type { RequestContext, Requests, RpcName } from '../../wire/messages.js'
 import { keyAt, keyFieldsOf } from '../../wire/request-keys.js'
-import { rowOf } from '../../wire/requests.js'
-import type { NamedRow } from '../../wire/requests.js'
+import { rowOf, type NamedRow } from '../../wire/requests.js'
 import { CallLimits, extendAttempt, extendTtl, limitMsOf, readyAtOf } from './call-limits.js'
 import { QueuedLocks } from './queued-locks.js'
 

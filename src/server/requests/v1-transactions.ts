@@ -1,7 +1,6 @@
 import { KeyCodec } from '../../common/keys/key-codec.js'
 import { isInSharedSpace } from '../../common/keys/row-kinds.js'
-import { Cf } from '../../engine/api.js'
-import type { Engine } from '../../engine/api.js'
+import { Cf, type Engine } from '../../engine/api.js'
 import type { HandlersOf } from '../../transport/api.js'
 
 const families = [Cf.Write, Cf.Lock] as const

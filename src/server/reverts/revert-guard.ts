@@ -3,10 +3,8 @@ import { Pacer } from '../../common/flow/pacer.js'
 import { SyncCount } from '../../datadir/sync-count.js'
 import type { RaftLog } from '../../engine/api.js'
 import type { RpcChannel } from '../../transport/api.js'
-import { noReport } from './sync-witness.js'
-import type { SyncReport } from './sync-witness.js'
-import { Witnesses } from './witnesses.js'
-import type { RoundWait } from './witnesses.js'
+import { noReport, type SyncReport } from './sync-witness.js'
+import { Witnesses, type RoundWait } from './witnesses.js'
 
 /** What a node's identity keeps about reverts. */
 export interface RevertRecord {

@@ -3,11 +3,9 @@ import type { Env } from '../../common/env.js'
 import { Pacer } from '../../common/flow/pacer.js'
 import type { StoreId } from '../../common/ids.js'
 import { nodeLabel } from '../../meta/nodes.js'
-import { anyMember, expecting, storeRef } from '../../transport/api.js'
-import type { NodeRef, RpcChannel } from '../../transport/api.js'
+import { anyMember, expecting, storeRef, type NodeRef, type RpcChannel } from '../../transport/api.js'
 import type { Member, StoreMeta } from '../../wire/messages.js'
-import { noReport } from './sync-witness.js'
-import type { SyncReport } from './sync-witness.js'
+import { noReport, type SyncReport } from './sync-witness.js'
 
 export interface WitnessPorts {
   readonly env: Env
@@ -211,7 +209,9 @@ export class Witnesses {
     const majority = Math.floor(counted.length / 2) + 1
     const members = new Set(this.#members.values())
     let membersMissing = Math.ceil(members.size / 2)
-    let [settled, responded, isOver] = [0, 0, false]
+    let settled = 0
+    let responded = 0
+    let isOver = false
     const end = (): void => {
       if (isOver) return
       isOver = true

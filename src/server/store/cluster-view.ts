@@ -1,7 +1,5 @@
-import { noResourceControl } from '../../meta/resource-control.js'
-import type { ResourceControl } from '../../meta/resource-control.js'
-import { gapsOfBounds } from '../../meta/tso-gaps.js'
-import type { Rewinds } from '../../meta/tso-gaps.js'
+import { noResourceControl, type ResourceControl } from '../../meta/resource-control.js'
+import { gapsOfBounds, type Rewinds } from '../../meta/tso-gaps.js'
 import type { Responses, StoreMeta } from '../../wire/messages.js'
 
 /** What a store knows of its cluster, from PD's responses to its heartbeats. */

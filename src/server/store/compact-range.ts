@@ -1,7 +1,6 @@
 import { isBeforeEnd } from '../../common/keys/key-range.js'
 import { err, ok } from '../../common/result.js'
-import { Cf } from '../../engine/api.js'
-import type { Engine } from '../../engine/api.js'
+import { Cf, type Engine } from '../../engine/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 
 /** Serves `karst ctl compact`. */

@@ -2,8 +2,7 @@ import { ignore } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PdClient } from '../../pd/api.js'
-import { expecting, storeRef } from '../../transport/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { expecting, storeRef, type RpcChannel } from '../../transport/api.js'
 import type { StoreMeta } from '../../wire/messages.js'
 
 /** The minimum interval between requests to PD for an unknown store. */

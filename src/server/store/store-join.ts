@@ -1,16 +1,18 @@
 import type { Env } from '../../common/env.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { peerId, regionId, storeId } from '../../common/ids.js'
-import type { StoreId } from '../../common/ids.js'
+import { peerId, regionId, storeId, type StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { RaftLog } from '../../engine/api.js'
 import { apiLabel } from '../../gateway/store-labels.js'
-import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, PdUnavailableError, type PdClient } from '../../pd/api.js'
 import { wrongSecretHint } from '../../transport/auth/handshake.js'
 import type { Hello, StoreMeta } from '../../wire/messages.js'
-import type { BootstrapIntent, IdentityKeeper, StoreIdentity } from '../../datadir/store-identity.js'
-import { howToReplace } from '../../datadir/store-identity.js'
+import {
+  type BootstrapIntent,
+  type IdentityKeeper,
+  type StoreIdentity,
+  howToReplace,
+} from '../../datadir/store-identity.js'
 import { loadPdPosition } from '../../datadir/pd-position.js'
 import { DataDirError, StartupError } from '../../runtime/process/startup-error.js'
 import type { LossConsent } from '../../datadir/loss-consent.js'

@@ -4,12 +4,10 @@ import type { RegionId, StoreId, Ts } from '../../common/ids.js'
 import type { LedSummary } from '../../meta/led-regions.js'
 import type { Region } from '../../common/cluster/region.js'
 import { summarized } from '../../common/cluster/traffic.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import type { RaftLog } from '../../engine/api.js'
 import { announceRecovery } from '../../logbackup/announce-recovery.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, type PdClient } from '../../pd/api.js'
 import type { HeartbeatsDone, StorePd } from '../../store/api.js'
 import type { RegionBeat, RegionRoute, Responses, SplitIds, StoreMeta, StoreStats } from '../../wire/messages.js'
 import { busiestMax } from '../../wire/schedule-messages.js'
@@ -301,7 +299,8 @@ export class StorePdAdapter implements StorePd {
   }
 
   #takeTraffic(): StoreStats['traffic'] {
-    const [traffic, sampledMax] = [this.#options.takeTraffic?.(), this.#sampledRowsMax]
+    const traffic = this.#options.takeTraffic?.()
+    const sampledMax = this.#sampledRowsMax
     return traffic && (sampledMax === undefined ? traffic : summarized(traffic, { exactMax: busiestMax, sampledMax }))
   }
 

@@ -1,7 +1,5 @@
-import { Argument } from 'commander'
-import type { Command } from 'commander'
-import { caseNames } from '../../verify/cases/table.js'
-import type { CaseName } from '../../verify/cases/table.js'
+import { Argument, type Command } from 'commander'
+import { caseNames, type CaseName } from '../../verify/cases/table.js'
 import { simulateCase } from './run.js'
 
 interface Flags {

@@ -1,5 +1,4 @@
-import { ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { ts, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { PdClient } from '../../pd/api.js'
 import type { GcStatus } from '../../wire/messages.js'

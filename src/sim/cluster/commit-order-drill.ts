@@ -5,8 +5,7 @@
  */
 import type { KarstClient } from '../../client/client.js'
 import { fromUtf8, utf8 } from '../../common/encoding/bytes.js'
-import { physicalOf, ts } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, ts, type Ts } from '../../common/ids.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import { wireKeyOf } from '../../verify/transactions/txn-keys.js'
 import type { Requests, Responses } from '../../wire/messages.js'
@@ -85,7 +84,8 @@ class Drill {
     // Move PD past this race's timestamps.
     await this.#client.pd.tso(100)
     const valueAt = async (at: Ts): Promise<string> => fromUtf8((await this.#client.snapshot(at).get(key))!)
-    const [earlier, latest] = [await valueAt(firstTs), await valueAt(ts(firstTs + 50n))]
+    const earlier = await valueAt(firstTs)
+    const latest = await valueAt(ts(firstTs + 50n))
     if (earlier === 'first' && latest === 'second') return
     const text = `${key}: "first" was committed at ${firstTs}, then "second" at ${secondTs}`
     throw new OracleFailure(rule, file, `${text}; the key is "${earlier}" at ${firstTs}, and "${latest}" in the end`)
@@ -121,7 +121,8 @@ class Drill {
    */
   #likeClientGo(isLocked: boolean, mode: Mode): Writer {
     return async (name, interfere) => {
-      const [primary, key] = [wireKeyOf(`${name}, primary`), wireKeyOf(name)]
+      const primary = wireKeyOf(`${name}, primary`)
+      const key = wireKeyOf(name)
       const startTs = await this.#now()
       const txn = { primary, startTs, forUpdateTs: startTs, minCommitTs: tsNext(startTs), lockTtl: 20_000n }
       const lock = async (locked: Uint8Array): Promise<Ts> => {
@@ -136,7 +137,8 @@ class Drill {
       ): Promise<Responses['KvPrewrite']> => this.#send('KvPrewrite', { ...plainPrewrite, ...txn, mutations, ...more })
       await lock(primary)
       await interfere()
-      const [ofPrimary, ofKey] = [put(primary, startTs), put(key, isLocked ? await lock(key) : undefined)]
+      const ofPrimary = put(primary, startTs)
+      const ofKey = put(key, isLocked ? await lock(key) : undefined)
       if (mode === 'one phase') return (await prewrite([ofPrimary, ofKey], { tryOnePc: true })).onePcCommitTs
       const isAsync = mode === 'async commit'
       const first = await prewrite([ofPrimary], { secondaries: isAsync ? [key] : undefined })

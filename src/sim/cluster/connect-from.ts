@@ -1,5 +1,4 @@
-import { KarstClient } from '../../client/client.js'
-import type { ClientOptions } from '../../client/client.js'
+import { KarstClient, type ClientOptions } from '../../client/client.js'
 import type { OpenTunnel } from '../../client/routing/detour.js'
 import { createPdClient } from '../../client/pd-client.js'
 import type { WarningSink } from '../../client/warnings.js'
@@ -7,8 +6,7 @@ import type { Env } from '../../common/env.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
-import { protocolVersion } from '../../wire/messages.js'
-import type { Hello } from '../../wire/messages.js'
+import { protocolVersion, type Hello } from '../../wire/messages.js'
 import type { Protocol } from './scene.js'
 
 interface Options extends ClientOptions {

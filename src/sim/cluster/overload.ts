@@ -19,8 +19,7 @@ import type { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
 import { channelsFrom, connectFrom } from './connect-from.js'
 import { termsOf } from './checks/liveness.js'
-import { hasWideRaftWindow } from './plan.js'
-import type { Burst, ClusterPlan } from './plan.js'
+import { hasWideRaftWindow, type Burst, type ClusterPlan } from './plan.js'
 import type { ClusterWorld } from './world.js'
 
 const file = 'sim/cluster/overload.ts'
@@ -117,8 +116,10 @@ class BurstPhase {
 
   async run(): Promise<BurstResult> {
     const world = this.#world
-    const [flood, other] = [world.addGuest('flood').boot(), world.addGuest('bystander').boot()]
-    const [shapeBefore, termsBefore] = [this.#shape(), new Map(termsOf(world))]
+    const flood = world.addGuest('flood').boot()
+    const other = world.addGuest('bystander').boot()
+    const shapeBefore = this.#shape()
+    const termsBefore = new Map(termsOf(world))
     world.nemesis.count('burst')
     world.nemesis.note('burst', describeOverload(world.plan))
     for (const host of world.storeHosts) host.costs = burstCosts
@@ -257,11 +258,9 @@ class BurstPhase {
     const keyspace = this.#burst.sender === 'gateway' ? rawKeyspaceOf(world.plan) : 0
     return async number => {
       const name = utf8(`o${number % keys}`)
-      const [key, engineKey, untilMs] = [
-        wireKey(0, name),
-        encodeBytes(wireKey(keyspace, name)),
-        this.#nowMs + timeoutMs,
-      ]
+      const key = wireKey(0, name)
+      const engineKey = encodeBytes(wireKey(keyspace, name))
+      const untilMs = this.#nowMs + timeoutMs
       for (let why = 'no leader'; ; await new Promise<void>(resolve => env.setTimer(stepMs, resolve))) {
         const leftMs = Math.floor(untilMs - this.#nowMs)
         if (leftMs <= 0) return why
@@ -273,10 +272,8 @@ class BurstPhase {
         const host = world.storeHosts.find(({ identity }) => identity?.storeId === storeId)
         if (leader === undefined || host === undefined) continue
         const { regionId, epoch } = leader.region
-        const [context, options] = [
-          { regionId, epoch, peerId: leader.peerId, timeoutMs: leftMs },
-          { timeoutMs: leftMs },
-        ]
+        const context = { regionId, epoch, peerId: leader.peerId, timeoutMs: leftMs }
+        const options = { timeoutMs: leftMs }
         const channel = channelTo(host.address)
         const response = await (this.#burst.work === 'gets'
           ? channel.call('RawGet', { context, key }, options)

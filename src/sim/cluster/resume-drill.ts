@@ -60,7 +60,8 @@ async function resumeWatch(client: KarstClient): Promise<void> {
     txn.put('watched', 'value')
     return txn.commit()
   }
-  const [first, second] = [await commit(), await commit()]
+  const first = await commit()
+  const second = await commit()
   await commit()
   for (const [from, expected] of [
     [first - 1n, first],

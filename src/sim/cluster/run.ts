@@ -1,14 +1,12 @@
 import { conditionTable } from '../../meta/conditions.js'
 import { gcRoundMs } from '../../server/pd/gc-worker.js'
 import { defaultStoreConfig } from '../../store/config.js'
-import { runUnlessCut } from '../cut.js'
-import type { RunUntil } from '../cut.js'
+import { runUnlessCut, type RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
 import { describeFeed, withFeed } from '../feed/plan.js'
 import { describeGateway, withGateway } from '../gateway/plan.js'
-import type { Outcome } from '../outcome.js'
-import { lastEventsOf } from '../outcome.js'
+import { type Outcome, lastEventsOf } from '../outcome.js'
 import { SimRandom } from '../random.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { Trace } from '../trace.js'
@@ -17,8 +15,7 @@ import { leftoversOf } from './checks/leftovers.js'
 import { demandProgress, describeDegradation, withDegradation } from './checks/liveness.js'
 import { demandRecovery, describeOverload, withOverload } from './overload.js'
 import { checkRoutes } from './checks/pd-audit.js'
-import { describeCluster, drawClusterPlan, withKnobs } from './plan.js'
-import type { ClusterPlan } from './plan.js'
+import { describeCluster, drawClusterPlan, withKnobs, type ClusterPlan } from './plan.js'
 import { epochOf, checkTiling } from './checks/region-audit.js'
 import type { Gateway, Scene } from './scene.js'
 import { describeFreezes, describePdLease, withFreezes, withPdLease } from './faults/freezes.js'
@@ -91,7 +88,8 @@ export const describeSeed = (options: Parameters<typeof planOf>[0]): string => d
 /** Runs one cluster seed: bootstrap, faults, degraded machines, healing, an idle period, the history check, and a slowdown or burst. */
 export async function runClusterLevel(options: RunOptions): Promise<Outcome> {
   const startedAt = options.wallMs()
-  const [random, chance] = [new SimRandom(options.seed % planSeeds, 'cluster'), new SimRandom(options.seed, 'cluster')]
+  const random = new SimRandom(options.seed % planSeeds, 'cluster')
+  const chance = new SimRandom(options.seed, 'cluster')
   const plan = planOf(options)
   const trace = new Trace(options.print)
   const world = new ClusterWorld(plan, random, trace, await gatewayOf(plan), chance)
@@ -285,7 +283,8 @@ async function endBalancing(world: ClusterWorld, runUntil: RunUntil): Promise<vo
   const places = (): string =>
     `${[...leaderships(world)].sort().join('; ')}; a slow store at ${world.slowStoreAtMs ?? 'no time'}`
   for (const untilMs = world.scheduler.now + convergeMsMax; ;) {
-    const [before, wasRecovering] = [places(), isRecovering(world)]
+    const before = places()
+    const wasRecovering = isRecovering(world)
     await comeToRest(world, runUntil)
     if (places() === before && !wasRecovering) return
     if (world.scheduler.now > untilMs)
@@ -309,7 +308,8 @@ async function comeToRest(world: ClusterWorld, runUntil: RunUntil): Promise<void
       .sort()
       .join()
   for (let deadlineMs = restDeadlineOf(world, convergeMsMax); ;) {
-    const [before, queued] = [borders(), queuedSizeChecks(world)]
+    const before = borders()
+    const queued = queuedSizeChecks(world)
     await runUntil(scheduler.now + settleMs + (isMerging ? 2 * splitMergeIntervalMs : 0))
     const left = queuedSizeChecks(world)
     if (hasManyRegions(plan) && left > 0 && left < queued) {

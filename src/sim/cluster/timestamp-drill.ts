@@ -193,7 +193,8 @@ class Drill {
     const startTs = await this.#near.pd.tso(1)
     const prewrite = (): Promise<Responses['KvPrewrite']> =>
       this.#prewrite(startTs, { secondaries: [], obtainsTs: true })
-    const [first, again] = [await prewrite(), await prewrite()]
+    const first = await prewrite()
+    const again = await prewrite()
     check(
       first.minCommitTs === again.minCommitTs,
       'commit',
@@ -217,7 +218,8 @@ class Drill {
   }
 
   #prewrite(startTs: Ts, more: Partial<Requests['KvPrewrite']>): Promise<Responses['KvPrewrite']> {
-    const [key, value] = [wireKeyOf('a'), utf8(String(this.#world.nextValue()))]
+    const key = wireKeyOf('a')
+    const value = utf8(String(this.#world.nextValue()))
     return this.#send('KvPrewrite', {
       mutations: [
         {

@@ -1,7 +1,6 @@
 /** Raft timings and lease settings that differ between processes, and between the starts of one process, as during a rolling change. */
 import { assert } from '../../common/assert.js'
-import { checkPdConfig, defaultPdConfig } from '../../pd/config.js'
-import type { PdConfig } from '../../pd/config.js'
+import { checkPdConfig, defaultPdConfig, type PdConfig } from '../../pd/config.js'
 import type { StoreConfig } from '../../store/api.js'
 import { validateStoreConfig } from '../../store/config.js'
 import type { SimRandom } from '../random.js'

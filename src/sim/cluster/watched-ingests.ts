@@ -156,7 +156,8 @@ export class WatchedIngests {
     const random = this.#random
     const leader = this.#leaderOf(key)
     if (leader === undefined) return false
-    const [channel, context] = [this.#channel(leader.host.address), contextOf(leader.info)]
+    const channel = this.#channel(leader.host.address)
+    const context = contextOf(leader.info)
     const isDelete = random.chance(0.2)
     const row = { key: wireKeyOf(key), value: utf8(isDelete ? '' : 'x'.repeat(random.pick([1, 2_000])!)) }
     if (random.chance(0.4)) {

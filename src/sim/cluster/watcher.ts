@@ -9,8 +9,7 @@ import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { watchKnobs } from '../../txn/watch/watch-responses.js'
 import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
 import { checkWatch } from '../../verify/isolation/watch.js'
-import { protocolVersion } from '../../wire/messages.js'
-import type { Hello } from '../../wire/messages.js'
+import { protocolVersion, type Hello } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 import { hasV1Txns, v1Keyspace } from '../gateway/stored-keys.js'
 import type { SimRandom } from '../random.js'
@@ -166,7 +165,8 @@ export class Watcher {
   async settle(versions: () => readonly StoredVersion[], pass: () => Promise<void>): Promise<void> {
     const untilMs = this.world.scheduler.now + behindMsMax
     const count = versions().length
-    const [receivedBefore, changeMs] = [this.#received, this.#searchMs(count)]
+    const receivedBefore = this.#received
+    const changeMs = this.#searchMs(count)
     const last = versions().reduce((latest, { commitTs }) => (commitTs > latest ? commitTs : latest), 0n)
     while ((this.#watch?.resolvedTs ?? 0n) < last) {
       // A watch that repeats changes must not extend its limit for ever.

@@ -1,9 +1,7 @@
 /** The continuous backup of the drill. It lists and restores the location with the code of `karst backup`. */
-import { nameOf } from '../../backup/catalog.js'
-import type { Summary } from '../../backup/catalog.js'
+import { nameOf, type Summary } from '../../backup/catalog.js'
 import { BackupError } from '../../backup/errors.js'
-import { findPoint, readLogs, summarizeLog } from '../../backup/points/intervals.js'
-import type { Log } from '../../backup/points/intervals.js'
+import { findPoint, readLogs, summarizeLog, type Log } from '../../backup/points/intervals.js'
 import { joinLog, runningLog } from '../../backup/log/running-log.js'
 import type { BackupStorage } from '../../backup/storage/api.js'
 import { fromUtf8, toHex, utf8 } from '../../common/encoding/bytes.js'
@@ -18,11 +16,9 @@ import { OracleFailure } from '../failure.js'
 import { Bucket, plainCodec } from '../log-backup/bucket.js'
 import { replay } from '../log-backup/replay.js'
 import type { SimRandom } from '../random.js'
-import { difference } from './timelines.js'
-import type { Rows, Snapshot, Timelines } from './timelines.js'
+import { difference, type Rows, type Snapshot, type Timelines } from './timelines.js'
 import { readSnapshot } from './workload.js'
-import { keys } from './world.js'
-import type { DisasterWorld } from './world.js'
+import { keys, type DisasterWorld } from './world.js'
 
 const file = 'sim/disaster/backup.ts'
 const rules = {
@@ -169,7 +165,8 @@ export class Backup {
       const { name, status, problem, fromTs, toTs } = await summarizeLog(log)
       if (status === 'damaged') throw new OracleFailure(rules.kept, file, `${name} is listed as damaged: ${problem}`)
       if (status !== 'restorable') continue
-      const [from, to] = [BigInt(fromTs!), BigInt(toTs!) as Ts]
+      const from = BigInt(fromTs!)
+      const to = BigInt(toTs!) as Ts
       if (this.#listed.has(to)) continue
       this.#listed.add(to)
       await this.#restore(logs, to)

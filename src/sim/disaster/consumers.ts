@@ -6,15 +6,12 @@ import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { pause } from '../cluster/drill.js'
 import type { FeedPlan } from '../cluster/plan.js'
 import { OracleFailure } from '../failure.js'
-import { contains } from '../feed/feed-history.js'
-import type { TextRange } from '../feed/feed-history.js'
+import { contains, type TextRange } from '../feed/feed-history.js'
 import { v2View } from '../feed/feed-view.js'
 import { addressOf, SimFeeds } from '../feed/feeds.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
-import { describeVersion, difference, withVersions } from './timelines.js'
-import type { Timeline, Timelines, Version } from './timelines.js'
-import { isUnavailable, keys } from './world.js'
-import type { DisasterWorld } from './world.js'
+import { describeVersion, difference, withVersions, type Timeline, type Timelines, type Version } from './timelines.js'
+import { isUnavailable, keys, type DisasterWorld } from './world.js'
 
 const file = 'sim/disaster/consumers.ts'
 const rules = {
@@ -52,7 +49,8 @@ class RangeWatcher {
   ) {}
 
   get mark(): bigint {
-    const [known, resolved] = [this.#run?.mark ?? 0n, this.#watch?.resolvedTs ?? 0n]
+    const known = this.#run?.mark ?? 0n
+    const resolved = this.#watch?.resolvedTs ?? 0n
     return resolved > known ? resolved : known
   }
 
@@ -223,13 +221,15 @@ export class Consumers {
     const received = run.received.filter(({ commitTs }) => commitTs <= mark)
     const { timelines } = this
     const stored = timelines.stored(timeline, fromTs, mark).filter(({ key }) => contains(range, key))
-    const [owed, got] = [new Set(stored.map(describeVersion)), new Set(received.map(describeVersion))]
+    const owed = new Set(stored.map(describeVersion))
+    const got = new Set(received.map(describeVersion))
     for (const text of owed) if (!got.has(text)) return `it missed ${text}`
     for (const text of got) if (!owed.has(text)) return `it has ${text}, which the cluster does not have`
     const first = timelines.all.find(({ untilTs }) => fromTs <= untilTs)!
     // Nobody knows the rows during an unsafe recovery.
     if (first === timeline || fromTs < first.start.ts || mark < timeline.start.ts) return undefined
-    const [copied, expected] = [timelines.storedRowsAt(first, fromTs), timelines.storedRowsAt(timeline, mark)]
+    const copied = timelines.storedRowsAt(first, fromTs)
+    const expected = timelines.storedRowsAt(timeline, mark)
     const inRange = keys.filter(key => contains(range, key))
     return difference(withVersions(copied, received), expected, inRange)
   }

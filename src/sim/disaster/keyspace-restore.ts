@@ -4,21 +4,18 @@
  */
 import type { ClusterLink } from '../../backup/cluster-link.js'
 import { BackupError } from '../../backup/errors.js'
-import { abandonKeyspace, restoreKeyspace } from '../../backup/keyspace/restore.js'
-import type { KeyspaceOptions } from '../../backup/keyspace/restore.js'
+import { abandonKeyspace, restoreKeyspace, type KeyspaceOptions } from '../../backup/keyspace/restore.js'
 import { fetchRegistry } from '../../backup/registry.js'
 import type { KarstClient } from '../../client/client.js'
 import type { Ts } from '../../common/ids.js'
-import { finishedRestores, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import type { RestoreMode } from '../../meta/keyspace-restores.js'
+import { finishedRestores, unfinishedRestores, type RestoreMode } from '../../meta/keyspace-restores.js'
 import { connectFrom } from '../cluster/connect-from.js'
 import { pause } from '../cluster/drill.js'
 import { OracleFailure } from '../failure.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import { ordersIn } from './application.js'
-import { work } from './site.js'
-import type { Site } from './site.js'
+import { work, type Site } from './site.js'
 import { clientOptions, isUnavailable } from './world.js'
 
 const file = 'sim/disaster/keyspace-restore.ts'
@@ -63,7 +60,8 @@ export class KeyspaceRestores {
 
   /** @returns the keyspace's new number; undefined if the restore was abandoned */
   async run(plan: RestorePlan): Promise<number | undefined> {
-    const [site, random] = [this.#site, this.#random]
+    const site = this.#site
+    const random = this.#random
     const { world } = site
     const sinceTs = await world.now()
     const finishedId = async (link: ClusterLink): Promise<number | undefined> =>

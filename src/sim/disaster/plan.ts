@@ -1,5 +1,4 @@
-import { drawClusterPlan } from '../cluster/plan.js'
-import type { ClusterPlan, FeedPlan } from '../cluster/plan.js'
+import { drawClusterPlan, type ClusterPlan, type FeedPlan } from '../cluster/plan.js'
 import { faultNames, toSettings } from '../program/options.js'
 import { drawProgramPlan } from '../program/plan.js'
 import type { SimRandom } from '../random.js'

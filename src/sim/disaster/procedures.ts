@@ -1,9 +1,14 @@
 /** The recovery procedures of docs/operate/disasters.md, with the code of `karst ctl`. */
-import { composeTs } from '../../common/ids.js'
-import type { StoreId, Ts } from '../../common/ids.js'
+import { composeTs, type StoreId, type Ts } from '../../common/ids.js'
 import { declareRewind } from '../../recovery/declare-rewind.js'
-import { nextGeneration, rebuildFrom, rebuildRefusal, surveyStores, writeRebuiltPd } from '../../recovery/pd-rebuild.js'
-import type { Surveyed } from '../../recovery/pd-rebuild.js'
+import {
+  nextGeneration,
+  rebuildFrom,
+  rebuildRefusal,
+  surveyStores,
+  writeRebuiltPd,
+  type Surveyed,
+} from '../../recovery/pd-rebuild.js'
 import { RecoveryRefusedError, UnsafeRecovery } from '../../recovery/unsafe-recovery.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
@@ -42,7 +47,8 @@ export async function recoverUnsafely(
   failed: readonly StoreId[],
   firstRunMs: number,
 ): Promise<number> {
-  let [ranges, runMs] = [0, firstRunMs]
+  let ranges = 0
+  let runMs = firstRunMs
   await world.command('unsafe-recover', async ({ pd }, env) => {
     const untilMs = world.scheduler.now + runMs
     const isAborted = (): boolean => world.scheduler.now > untilMs

@@ -12,15 +12,13 @@ import { form } from '../cluster/run.js'
 import type { StoreHost } from '../cluster/store-host.js'
 import { OracleFailure } from '../failure.js'
 import { describePlan } from '../faults.js'
-import { lastEventsOf } from '../outcome.js'
-import type { Outcome } from '../outcome.js'
+import { lastEventsOf, type Outcome } from '../outcome.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { SimRandom } from '../random.js'
 import { Trace } from '../trace.js'
 import { Backup } from './backup.js'
 import { Consumers } from './consumers.js'
-import { drawDisasterPlan, hasTenants, tenantsPlan } from './plan.js'
-import type { Disaster, DisasterPlan } from './plan.js'
+import { drawDisasterPlan, hasTenants, tenantsPlan, type Disaster, type DisasterPlan } from './plan.js'
 import { declareCopy, newHistoryTs, rebuildPd, recoverUnsafely, tombstone } from './procedures.js'
 import { TenantDrill } from './tenants.js'
 import { Timelines } from './timelines.js'
@@ -179,7 +177,8 @@ class Drill {
     const replacesFirst = areAll || random.chance(0.5)
     if (replacesFirst) replace()
 
-    const [before, mayFailedBelow] = [timelines.current, consumers.mayFailBelow]
+    const before = timelines.current
+    const mayFailedBelow = consumers.mayFailBelow
     timelines.branch(await world.now(), { ...before, start: { ts: tsMax, rows: new Map() } })
     // A region with two voters loses its quorum with one of them. The log then ends, even if replaying a promotion brings it back.
     const hasLostQuorum = world
@@ -228,7 +227,8 @@ class Drill {
     const [{ world, backup }, random, timelines, consumers] = [this, this.#random, this.#timelines, this.#consumers]
     // Folders are copied while the cluster is stopped, and volumes while it runs.
     if (random.chance(0.5)) world.stop(world.nodes)
-    const [copied, restores] = [timelines.copy(), world.nodes.map(node => world.diskOf(node)!.copy())]
+    const copied = timelines.copy()
+    const restores = world.nodes.map(node => world.diskOf(node)!.copy())
     world.check()
     const reservedTs = composeTs(world.issuedUntilMs + 1, 0)
     const onRewind = consumers.onCopy(this.#rewinds.chance(0.7))

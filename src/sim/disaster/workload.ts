@@ -4,8 +4,7 @@ import { pause } from '../cluster/drill.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
 import type { Snapshot, Timelines, Write } from './timelines.js'
-import { isUnavailable, keys } from './world.js'
-import type { DisasterWorld } from './world.js'
+import { isUnavailable, keys, type DisasterWorld } from './world.js'
 
 const writers = 3
 const thinkMeanMs = 600

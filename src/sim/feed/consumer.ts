@@ -13,10 +13,8 @@ import type { Scene } from '../cluster/scene.js'
 import { GrpcConnection } from '../gateway/grpc-client.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv, SimNode } from '../sim-env.js'
-import { FeedHistory, feedRules } from './feed-history.js'
-import type { TextRange } from './feed-history.js'
-import { FeedStream } from './feed-stream.js'
-import type { StreamOwner } from './feed-stream.js'
+import { FeedHistory, feedRules, type TextRange } from './feed-history.js'
+import { FeedStream, type StreamOwner } from './feed-stream.js'
 import type { FeedView } from './feed-view.js'
 
 const versions: Readonly<Record<ConsumerStyle, string>> = { ticdc: '8.5.1', java: '5.0.0', old: '4.0.0' }

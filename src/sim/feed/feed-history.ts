@@ -1,7 +1,6 @@
 /** What one subscription of a change feed has received, and the invariants that it must meet. */
 import { fromUtf8 } from '../../common/encoding/bytes.js'
-import { LogType, OpType } from '../../kvproto/generated/cdcpb.js'
-import type { Row } from '../../kvproto/generated/cdcpb.js'
+import { LogType, OpType, type Row } from '../../kvproto/generated/cdcpb.js'
 import type { StoredVersion } from '../../verify/isolation/stored-versions.js'
 import { OracleFailure } from '../failure.js'
 

@@ -1,13 +1,11 @@
 /** A consumer's side of one `EventFeed` call. */
 import type { ChangeDataEvent, ChangeDataRequest, Error as FeedError, Event } from '../../kvproto/generated/cdcpb.js'
 import { Status } from '../../gateway/grpc/call.js'
-import { codecOf } from '../../kvproto/proto-codec.js'
-import type { Sent } from '../../kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../kvproto/proto-codec.js'
 import type { ConsumerStyle } from '../cluster/plan.js'
 import { OracleFailure } from '../failure.js'
 import type { GrpcConnection } from '../gateway/grpc-client.js'
-import { feedRules } from './feed-history.js'
-import type { FeedHistory } from './feed-history.js'
+import { feedRules, type FeedHistory } from './feed-history.js'
 
 const file = 'sim/feed/feed-stream.ts'
 const requests = codecOf<ChangeDataRequest>('cdcpb.ChangeDataRequest')

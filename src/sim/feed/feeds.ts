@@ -15,8 +15,7 @@ import { OracleFailure } from '../failure.js'
 import { listenGrpc } from '../gateway/grpc-listener.js'
 import { hasV1Txns } from '../gateway/stored-keys.js'
 import type { SimEnv } from '../sim-env.js'
-import { Consumer } from './consumer.js'
-import type { ConsumerOptions } from './consumer.js'
+import { Consumer, type ConsumerOptions } from './consumer.js'
 import { contains, feedRules, Versions } from './feed-history.js'
 import { v1View, v2View } from './feed-view.js'
 
@@ -80,7 +79,8 @@ export class SimFeeds implements Feeds {
       connectionBytesMax: 4 * streamBytesMax,
     })
     this.#served.set(address, { env, consumers, changes })
-    const [v1Keys, random] = [new V1Keys('1'), env.random.fork('feed-stalls')]
+    const v1Keys = new V1Keys('1')
+    const random = env.random.fork('feed-stalls')
     const stallMs = (): number | undefined =>
       !this.#world.isHealed && random.chance(stallChance) ? Math.min(random.exponential(stallMeanMs), 4_000) : undefined
     for (const port of ports) {

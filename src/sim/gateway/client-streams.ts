@@ -7,8 +7,7 @@ import type {
   BatchedRequest,
   BatchedResponse,
 } from '../../kvproto/generated/tikvpb.js'
-import { codecOf } from '../../kvproto/proto-codec.js'
-import type { Sent } from '../../kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../kvproto/proto-codec.js'
 import { OracleFailure } from '../failure.js'
 import type { CallFailed, GrpcConnection } from './grpc-client.js'
 

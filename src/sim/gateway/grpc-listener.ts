@@ -1,14 +1,12 @@
 /** Serves the gateway's gRPC handlers on the simulated network. */
 import { utf8 } from '../../common/encoding/bytes.js'
 import type { Connection, Timer } from '../../common/env.js'
-import { CallError, Status, statusOf } from '../../gateway/grpc/call.js'
-import type { MessageReceiver, MessageStream } from '../../gateway/grpc/call.js'
+import { CallError, Status, statusOf, type MessageReceiver, type MessageStream } from '../../gateway/grpc/call.js'
 import type { MethodTable } from '../../gateway/grpc/method-table.js'
 import type { ResponseAccount, ResponseBudget, ResponseClaim } from '../../gateway/grpc/response-budget.js'
 import type { SimRandom } from '../random.js'
 import type { SimEnv } from '../sim-env.js'
-import { decodeFrame, encodeFrame } from './frames.js'
-import type { Frame } from './frames.js'
+import { decodeFrame, encodeFrame, type Frame } from './frames.js'
 
 /** The share of responses for which the socket is full, and how long it then stays so. */
 const backpressureChance = 0.1

@@ -57,7 +57,8 @@ export function regionErrorOf(error: errorpb.Error, regionId: RegionId, keys: Cl
   if (diskFull) return { kind: 'DiskFull', storeIds: [], reason: diskFull.reason }
   if (error.regionNotFound ?? error.mismatchPeerId) return { kind: 'RegionNotFound', regionId }
   if (error.storeNotMatch) {
-    const [requestStoreId, actualStoreId] = [error.storeNotMatch.requestStoreId, error.storeNotMatch.actualStoreId]
+    const requestStoreId = error.storeNotMatch.requestStoreId
+    const actualStoreId = error.storeNotMatch.actualStoreId
     return {
       kind: 'StoreNotMatch',
       requestStoreId: Number(requestStoreId) as StoreId,

@@ -1,6 +1,5 @@
 /** Restores a continuous log into a map, with the code of `karst backup restore --to`. */
-import { LogFolder } from '../../backup/log/log-folder.js'
-import type { LogStorage } from '../../backup/log/log-folder.js'
+import { LogFolder, type LogStorage } from '../../backup/log/log-folder.js'
 import { replayLog, surveyLog } from '../../backup/log/replay.js'
 import { textKey, toHex } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'

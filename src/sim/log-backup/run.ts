@@ -12,14 +12,12 @@ import type { VersionBook } from '../cluster/version-book.js'
 import { ClusterWorld } from '../cluster/world.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
-import { lastEventsOf } from '../outcome.js'
-import type { Outcome } from '../outcome.js'
+import { lastEventsOf, type Outcome } from '../outcome.js'
 import type { RunOptions } from '../raft-level/run.js'
 import { SimRandom } from '../random.js'
 import { Trace } from '../trace.js'
 import { Bucket, isCheckpointPath, plainCodec } from './bucket.js'
-import { replay } from './replay.js'
-import type { ReplayedLog, Versions } from './replay.js'
+import { replay, type ReplayedLog, type Versions } from './replay.js'
 import { bulkPrefix, engineKeyOf, logFolder, LogWorkload } from './workload.js'
 
 const file = 'sim/log-backup/run.ts'
@@ -36,7 +34,8 @@ function snapshotOf(book: VersionBook, ts: Ts): Versions {
   const versions: Versions = new Map()
   for (const row of book.writes) {
     const key = engineKeyOfVersion(row.key)
-    const [commitTs, write] = [readTs(row.key, key.length), decodeWrite(row.value)]
+    const commitTs = readTs(row.key, key.length)
+    const write = decodeWrite(row.value)
     if (commitTs > ts || !isData(write) || versions.has(toHex(key)) || isBulk(key)) continue
     const value = write.shortValue ?? book.valueAt(versionKey(key, write.startTs)) ?? emptyBytes
     versions.set(toHex(key), {
@@ -130,7 +129,10 @@ class Drill {
   }
 
   async run(): Promise<void> {
-    const [world, random, bucket, workload] = [this.#world, this.#random, this.#bucket, this.#workload]
+    const world = this.#world
+    const random = this.#random
+    const bucket = this.#bucket
+    const workload = this.#workload
     world.boot()
     await form(
       world,
@@ -175,9 +177,11 @@ class Drill {
     if (checkpointTs < fromTs) return
     for (const toTs of [checkpointTs, upTo(checkpointTs)]) {
       const baseTs = this.#random.chance(0.5) ? fromTs : upTo(toTs)
-      const [restored, expected] = [await this.#restore(log, baseTs, toTs), snapshotOf(this.#world.book, toTs)]
+      const restored = await this.#restore(log, baseTs, toTs)
+      const expected = snapshotOf(this.#world.book, toTs)
       for (const [name, { key }] of [...expected, ...restored]) {
-        const [found, wanted] = [restored.get(name), expected.get(name)]
+        const found = restored.get(name)
+        const wanted = expected.get(name)
         const isEqual =
           found !== undefined && found.commitTs === wanted?.commitTs && equalBytes(found.value, wanted.value)
         if (isEqual || isBulk(key)) continue

@@ -132,7 +132,8 @@ export class LogWorkload {
   }
 
   async #destroy(prefix: string): Promise<void> {
-    const [inside, outside] = [`${prefix}a`, `${prefix}z`]
+    const inside = `${prefix}a`
+    const outside = `${prefix}z`
     const isWritten = await this.#attempt(() =>
       this.#client.transact(txn => {
         for (const key of [inside, outside]) txn.put(key, key)

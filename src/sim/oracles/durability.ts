@@ -1,6 +1,5 @@
 import type { RegionId } from '../../common/ids.js'
-import type { Message } from '../../raft/types.js'
-import { MessageType } from '../../raft/types.js'
+import { type Message, MessageType } from '../../raft/types.js'
 import { OracleFailure } from '../failure.js'
 import type { LogView } from './raft-safety.js'
 

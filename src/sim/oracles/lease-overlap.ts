@@ -1,5 +1,4 @@
-import { regionsOverlap } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { regionsOverlap, type Region } from '../../common/cluster/region.js'
 import type { StoreApi } from '../../store/api.js'
 import { OracleFailure } from '../failure.js'
 import type { SimNode } from '../sim-env.js'

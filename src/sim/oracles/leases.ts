@@ -1,6 +1,5 @@
 import { isTransferCampaign } from '../../raft/message.js'
-import type { Message } from '../../raft/types.js'
-import { MessageType } from '../../raft/types.js'
+import { type Message, MessageType } from '../../raft/types.js'
 import { OracleFailure } from '../failure.js'
 import type { SimClock } from '../sim-env.js'
 

@@ -1,6 +1,5 @@
 import type { PeerId, RegionId } from '../../common/ids.js'
-import { decodeLease } from '../../wire/lease-heartbeat.js'
-import type { LeaseHeartbeat, Notice } from '../../wire/lease-heartbeat.js'
+import { decodeLease, type LeaseHeartbeat, type Notice } from '../../wire/lease-heartbeat.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import { OracleFailure } from '../failure.js'
 

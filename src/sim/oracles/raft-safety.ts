@@ -1,8 +1,7 @@
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import type { LogOp } from '../../engine/log-records.js'
 import type { RaftLog, RegionLog } from '../../engine/api.js'
-import type { Entry, Message } from '../../raft/types.js'
-import { EntryType, MessageType } from '../../raft/types.js'
+import { type Entry, type Message, EntryType, MessageType } from '../../raft/types.js'
 import { OracleFailure } from '../failure.js'
 import { hashBytes } from '../trace.js'
 

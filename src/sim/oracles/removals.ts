@@ -1,8 +1,7 @@
 import type { LogIndex, RegionId } from '../../common/ids.js'
 import type { LogOp } from '../../engine/log-records.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
-import { EntryType, MessageType } from '../../raft/types.js'
-import type { Message } from '../../raft/types.js'
+import { EntryType, MessageType, type Message } from '../../raft/types.js'
 import { OracleFailure } from '../failure.js'
 import type { LogView } from './raft-safety.js'
 

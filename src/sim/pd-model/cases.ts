@@ -9,8 +9,7 @@ import {
   regionsOutsideCopysets,
   unequalNodes,
 } from './model-nodes.js'
-import { regionBytes } from './model-store.js'
-import type { ModelStore } from './model-store.js'
+import { regionBytes, type ModelStore } from './model-store.js'
 import { evenly, PdModel, spreadOf } from './model.js'
 
 export interface ModelSize {

@@ -1,13 +1,9 @@
-import { InvalidArgumentError, Option } from 'commander'
-import type { Command } from 'commander'
+import { InvalidArgumentError, Option, type Command } from 'commander'
 import { storeLimitMax } from '../../pd/core/schedule/config.js'
 import { OracleFailure } from '../failure.js'
-import { cases, runCase } from './cases.js'
-import type { CaseResult, CaseName, ModelSize } from './cases.js'
-import { measureRepair } from './repair.js'
-import type { RepairResult } from './repair.js'
-import { measureScale } from './scale.js'
-import type { ScaleResult } from './scale.js'
+import { cases, runCase, type CaseResult, type CaseName, type ModelSize } from './cases.js'
+import { measureRepair, type RepairResult } from './repair.js'
+import { measureScale, type ScaleResult } from './scale.js'
 
 interface Flags extends Omit<ModelSize, 'seed'> {
   readonly seed?: number

@@ -1,8 +1,7 @@
 import { singleKey } from '../../common/keys/request-range.js'
 import { BusyWatch } from '../../store/context/busy-watch.js'
 import { LoadDivider } from '../../store/split/load-divider.js'
-import { keyOf, numberOf } from './model-region.js'
-import type { ModelRegion } from './model-region.js'
+import { keyOf, numberOf, type ModelRegion } from './model-region.js'
 import type { ModelStore } from './model-store.js'
 import type { PdModel } from './model.js'
 
@@ -141,7 +140,8 @@ export class ModelLoad {
 
 function shareBelow({ keyAt }: ModelClients, key: number, nowMs: number): number {
   if (keyAt(0, nowMs) >= key) return 0
-  let [low, high] = [0, 1]
+  let low = 0
+  let high = 1
   for (let steps = 0; steps < 24; steps++) {
     const middle = (low + high) / 2
     if (keyAt(middle, nowMs) < key) low = middle

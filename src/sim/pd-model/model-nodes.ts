@@ -1,7 +1,6 @@
 /** Modelled nodes with several stores each, and measures of their placement. */
 import { nodeLabel } from '../../meta/nodes.js'
-import type { ModelStore } from './model-store.js'
-import { regionBytes } from './model-store.js'
+import { type ModelStore, regionBytes } from './model-store.js'
 import type { PdModel } from './model.js'
 
 /** The number of stores on each node. */

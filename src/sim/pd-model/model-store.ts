@@ -2,10 +2,8 @@ import type { StoreId } from '../../common/ids.js'
 import type { Traffic } from '../../common/cluster/traffic.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { LedRegions, StoreStats } from '../../wire/messages.js'
-import { busiestMax } from '../../wire/schedule-messages.js'
-import type { RegionFlow } from '../../wire/schedule-messages.js'
-import { bytesPerWrite } from './model-region.js'
-import type { ModelRegion } from './model-region.js'
+import { busiestMax, type RegionFlow } from '../../wire/schedule-messages.js'
+import { bytesPerWrite, type ModelRegion } from './model-region.js'
 
 export const reportMs = 10_000
 export const regionBytes = 96 << 20
@@ -63,11 +61,13 @@ export class ModelStore {
 
   /** Assumes that the store has led the same regions at the same rates since its last report. */
   takeTraffic(nowMs: number): Traffic | undefined {
-    const [sequence, ms] = [this.#reported.sequence + 1, nowMs - this.#reported.atMs]
+    const sequence = this.#reported.sequence + 1
+    const ms = nowMs - this.#reported.atMs
     this.#reported = { sequence, atMs: nowMs }
     const rows: number[] = []
     for (const region of this.led) {
-      const [reads, writes] = [(region.reads * ms) / 1_000, (region.writes * ms) / 1_000]
+      const reads = (region.reads * ms) / 1_000
+      const writes = (region.writes * ms) / 1_000
       if (reads + writes > 0) rows.push(region.regionId, reads, reads * bytesPerWrite, writes, writes * bytesPerWrite)
     }
     return rows.length === 0 ? undefined : { sequence, ms, rows }
@@ -79,7 +79,8 @@ export class ModelStore {
     const flows: RegionFlow[] = []
     for (const region of this.led) {
       if (region.reads + region.writes === 0) continue
-      const [reads, writes] = [Math.round(region.reads * noise()), Math.round(region.writes * noise())]
+      const reads = Math.round(region.reads * noise())
+      const writes = Math.round(region.writes * noise())
       flows.push({ regionId: region.regionId, reads, writes, writtenBytes: writes * bytesPerWrite })
     }
     const sum = (of: keyof RegionFlow): number => flows.reduce((total, flow) => total + flow[of], 0)

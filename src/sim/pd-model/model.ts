@@ -1,6 +1,5 @@
 import { storeId } from '../../common/ids.js'
-import { defaultPdConfig } from '../../pd/config.js'
-import type { PdConfig } from '../../pd/config.js'
+import { defaultPdConfig, type PdConfig } from '../../pd/config.js'
 import type { ReceivedOperator } from '../../wire/messages.js'
 import { slowMsMin } from '../../wire/schedule-messages.js'
 import { OracleFailure } from '../failure.js'
@@ -8,8 +7,7 @@ import { SimRandom } from '../random.js'
 import { Scheduler } from '../scheduler.js'
 import { ModelGroups } from './model-groups.js'
 import { ModelPd } from './model-pd.js'
-import { keysEnd, shapeOf } from './model-region.js'
-import type { ModelRegion } from './model-region.js'
+import { keysEnd, shapeOf, type ModelRegion } from './model-region.js'
 import { ModelStore, regionBytes, reportMs } from './model-store.js'
 
 const heartbeatsPerRequest = 256

@@ -44,7 +44,8 @@ export function measureRepair({ seed, storesPerNode, storeBytes, nodeBytesPerSec
   const { sentBytes } = new ModelSnapshots(model, nodeBytesPerSecond)
   model.run(11_000)
   const lost = nodes[0]![0]!
-  const [lostBytes, msMax] = [lost.bytes, 7 * caseMsMax]
+  const lostBytes = lost.bytes
+  const msMax = 7 * caseMsMax
   model.kill(lost)
   model.run(model.pd.config.storeDisconnectMs)
   model.remove(lost)

@@ -1,7 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { caseMsMax, resultOf, isBalanced } from './cases.js'
-import type { CaseResult, ModelSize } from './cases.js'
+import { caseMsMax, resultOf, isBalanced, type CaseResult, type ModelSize } from './cases.js'
 import { evenly, PdModel } from './model.js'
 
 /** Times are the CPU time of PD's own code on this machine, excluding sockets and decoding. */

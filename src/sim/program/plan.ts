@@ -1,7 +1,6 @@
 import { defaultStoreConfig } from '../../store/config.js'
 import type { ClusterPlan } from '../cluster/plan.js'
-import type { FaultKind, FaultPlan } from '../faults.js'
-import { drawFaults } from '../faults.js'
+import { type FaultKind, type FaultPlan, drawFaults } from '../faults.js'
 import { calmLinks } from '../links.js'
 import type { SimRandom } from '../random.js'
 import type { FaultName, Settings } from './options.js'

@@ -4,8 +4,7 @@ import * as timers from 'node:timers'
 import * as timersPromises from 'node:timers/promises'
 import { createContext, Script } from 'node:vm'
 import { StoppedInMidst } from '../failure.js'
-import type { Leak } from '../guard.js'
-import { GlobalsGuard } from '../guard.js'
+import { type Leak, GlobalsGuard } from '../guard.js'
 import { leaksOf } from './ways-out.js'
 
 /** The program did something that makes the run impossible to replay. */

@@ -7,8 +7,7 @@
  *     check: async ({ client }) => { assert.equal(text(await client.raw.get('counter')), '2') },
  *   })
  */
-import { clientFields } from '../../client/client.js'
-import type { ClientOptions } from '../../client/client.js'
+import { clientFields, type ClientOptions } from '../../client/client.js'
 import { InvalidArgumentError } from '../../client/errors.js'
 // A program's own `openTable`, from `karst-client`, passes the clients of this copy on to this copy's.
 import '../../client/table/index.js'
@@ -17,10 +16,8 @@ import { optionNames } from '../../client/warnings.js'
 import { processWarnings } from '../../client/connect/process-warnings.js'
 import { StoppedInMidst } from '../failure.js'
 import { hashText } from '../random.js'
-import type { Settings, SimulateOptions } from './options.js'
-import { toSettings } from './options.js'
-import type { Breach, ProgramOutcome } from './run.js'
-import { ProgramRun } from './run.js'
+import { type Settings, type SimulateOptions, toSettings } from './options.js'
+import { type Breach, type ProgramOutcome, ProgramRun } from './run.js'
 import type { Act, Scenario } from './scenario.js'
 import { seedVariable, SimulationError } from './simulation-error.js'
 

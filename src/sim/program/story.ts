@@ -1,5 +1,4 @@
-import type { TraceEvent } from '../trace.js'
-import { Trace } from '../trace.js'
+import { type TraceEvent, Trace } from '../trace.js'
 
 const linesMax = 1_000
 

@@ -3,8 +3,7 @@ import { leaveJoint } from '../../raft/confchange/conf-change.js'
 import type { ConfChangeSingle, ConfChangeV2 } from '../../raft/raw-node.js'
 import { EntryType } from '../../raft/types.js'
 import type { LogIndex } from '../../common/ids.js'
-import { isMember, theRegion } from './peer.js'
-import type { RaftPeer } from './peer.js'
+import { isMember, theRegion, type RaftPeer } from './peer.js'
 import type { Scene } from './scene.js'
 
 /** Changes the membership and transfers leadership at random times, through the current leader. */

@@ -1,6 +1,5 @@
 import type { CommandResult } from './machine.js'
-import { theRegion } from './peer.js'
-import type { RaftPeer } from './peer.js'
+import { theRegion, type RaftPeer } from './peer.js'
 import type { Scene } from './scene.js'
 
 /** Clients that never fail. Each sends one operation at a time to a peer that claims to lead, and waits. */

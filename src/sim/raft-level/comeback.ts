@@ -1,6 +1,5 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { MessageType } from '../../raft/types.js'
-import type { Message } from '../../raft/types.js'
+import { MessageType, type Message } from '../../raft/types.js'
 import type { RaftPeer } from './peer.js'
 import type { Scene } from './scene.js'
 

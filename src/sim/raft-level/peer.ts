@@ -3,15 +3,22 @@ import type { LogIndex, RegionId, Term } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
 import { localAppendThread, localApplyThread } from '../../raft/message.js'
-import { RawNode } from '../../raft/raw-node.js'
-import type { ConfChangeV2, ProposeResult } from '../../raft/raw-node.js'
-import { EntryType, MessageType } from '../../raft/types.js'
-import type { ConfState, Entry, HardState, Message, NodeId, RaftSnapshot, RaftStorage } from '../../raft/types.js'
+import { RawNode, type ConfChangeV2, type ProposeResult } from '../../raft/raw-node.js'
+import {
+  EntryType,
+  MessageType,
+  type ConfState,
+  type Entry,
+  type HardState,
+  type Message,
+  type NodeId,
+  type RaftSnapshot,
+  type RaftStorage,
+} from '../../raft/types.js'
 import { Lease } from '../../raft/read-rounds.js'
 import type { SimDisk } from '../sim-disk.js'
 import type { SimEnv } from '../sim-env.js'
-import { encodeCommand, Machine } from './machine.js'
-import type { Command, CommandResult } from './machine.js'
+import { encodeCommand, Machine, type Command, type CommandResult } from './machine.js'
 
 /** The one region of a raft-level run. */
 export const theRegion = 1 as RegionId

@@ -1,14 +1,11 @@
-import { runUnlessCut } from '../cut.js'
-import type { RunUntil } from '../cut.js'
+import { runUnlessCut, type RunUntil } from '../cut.js'
 import { drive } from '../drive.js'
 import { OracleFailure } from '../failure.js'
 import { describePlan } from '../faults.js'
-import type { Outcome } from '../outcome.js'
-import { lastEventsOf } from '../outcome.js'
+import { type Outcome, lastEventsOf } from '../outcome.js'
 import { SimRandom } from '../random.js'
 import { Trace } from '../trace.js'
-import { drawRaftLevel, RaftLevel } from './world.js'
-import type { RaftLevelPlan } from './world.js'
+import { drawRaftLevel, RaftLevel, type RaftLevelPlan } from './world.js'
 
 export interface RunOptions {
   readonly seed: number

@@ -1,5 +1,4 @@
-import { Argument } from 'commander'
-import type { Command } from 'commander'
+import { Argument, type Command } from 'commander'
 import { refuseBugOption } from '../injected-bugs.js'
 import { runScenario } from './run.js'
 import { scenarios } from './table.js'

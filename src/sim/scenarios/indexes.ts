@@ -5,8 +5,14 @@
 import assert from 'node:assert/strict'
 import type { KarstClient } from '../../client/client.js'
 import { InvalidArgumentError, KarstError } from '../../client/errors.js'
-import { DuplicateRowError, IndexBuildError, openTable, TableChangedError } from '../../client/table/index.js'
-import type { RowOf, Table } from '../../client/table/index.js'
+import {
+  DuplicateRowError,
+  IndexBuildError,
+  openTable,
+  TableChangedError,
+  type RowOf,
+  type Table,
+} from '../../client/table/index.js'
 import { tablePrefix } from '../../client/table/keys.js'
 import { readTable } from '../../client/table/stored-table.js'
 import { bytesOf } from '../../client/table/values.js'
@@ -153,7 +159,8 @@ function changer(tools: ScenarioTools): Act<State> {
         while (left > 0) {
           left--
           await sleep(random() * 100)
-          const [name, options] = [random.pick(names), { batchRows: 2 + random.below(4) }]
+          const name = random.pick(names)
+          const options = { batchRows: 2 + random.below(4) }
           const known = (await items.indexes()).find(index => index.name === name)
           if (known?.isReady === true || (known !== undefined && random.chance(0.2))) {
             log(`drops ${name}`)

@@ -191,9 +191,12 @@ async function check({ client, state }: Stage<State>): Promise<void> {
   await client.transact(txn => {
     txn.put('end', '')
   })
-  const [lockPrefix, holderAt] = [lockKeys.range().start, holderKey(lockName)]
+  const lockPrefix = lockKeys.range().start
+  const holderAt = holderKey(lockName)
   const committed = new Set<string>()
-  let [holder, highest, counter] = [0n, 0n, 0]
+  let holder = 0n
+  let highest = 0n
+  let counter = 0
   for await (const { key, value, commitTs } of client.watch({ from: state.from })) {
     if (equalBytes(key, holderAt)) {
       holder = toHolder(key, value)?.token ?? 0n
@@ -201,7 +204,8 @@ async function check({ client, state }: Stage<State>): Promise<void> {
       if (holder !== 0n) highest = holder
     }
     if (startsWith(key, lockPrefix)) continue
-    const [name, text] = [fromUtf8(key), fromUtf8(value!)]
+    const name = fromUtf8(key)
+    const text = fromUtf8(value!)
     if (name === 'end') break
     if (name === 'counter') assert.equal(Number(text), ++counter, 'the lock prevents a lost update')
     else {

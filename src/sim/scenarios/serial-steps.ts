@@ -32,7 +32,8 @@ export interface StepTools {
 }
 
 const keys = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5']
-const [ids, shelves] = [5, 3]
+const ids = 5
+const shelves = 3
 const textOf = (value: Uint8Array | undefined): string | undefined => value && fromUtf8(value)
 const rowsIn = (model: Model): Item[] =>
   [...model]
@@ -47,7 +48,8 @@ export const applyTo =
 type Draw = (tools: StepTools) => Step
 
 const get: Draw = ({ random }) => {
-  const [key, call] = [random.pick(keys), random.pick(['get', 'get', 'getForUpdate'] as const)]
+  const key = random.pick(keys)
+  const call = random.pick(['get', 'get', 'getForUpdate'] as const)
   return {
     text: `${call} ${key}`,
     run: async txn => textOf(await (call === 'get' ? txn.get(key) : txn.getForUpdate(key))),
@@ -68,7 +70,8 @@ const scan: Draw = ({ random }) => {
   const from = random.below(keys.length)
   const range = { start: `k${from}`, end: `k${from + 1 + random.below(3)}` }
   const isReverse = random.chance(0.5)
-  const [limit, taken] = [random.pick([1, 2, Infinity]), random.pick([1, Infinity, Infinity])]
+  const limit = random.pick([1, 2, Infinity])
+  const taken = random.pick([1, Infinity, Infinity])
   const options = { limit, pageRows: random.pick([1, 1_024]) }
   return {
     text: `scan ${JSON.stringify({ ...range, ...options, isReverse, taken })}`,
@@ -88,8 +91,10 @@ const scan: Draw = ({ random }) => {
 
 /** With `stamp`, the index does not suffice and the rows are looked up. */
 const query: Draw = ({ random, items }) => {
-  const [shelf, index] = [random.below(shelves), random.pick(['byShelf', 'byShelf', 'primary'])]
-  const [direction, limit] = [random.pick(['asc', 'desc'] as const), random.pick([1, 2, ids])]
+  const shelf = random.below(shelves)
+  const index = random.pick(['byShelf', 'byShelf', 'primary'])
+  const direction = random.pick(['asc', 'desc'] as const)
+  const limit = random.pick([1, 2, ids])
   const kind = random.pick(['ids', 'rows', 'even', 'count', 'locked', 'newest'] as const)
   const matching = (txn: Transaction): ReturnType<Items['query']> =>
     items
@@ -127,7 +132,8 @@ const getRow: Draw = ({ random, items }) => {
 }
 
 export const put: Draw = ({ random, stamp }) => {
-  const [key, value] = [random.pick(keys), random.chance(0.4) ? undefined : String(stamp)]
+  const key = random.pick(keys)
+  const value = random.chance(0.4) ? undefined : String(stamp)
   return {
     text: `${key} = ${value}`,
     run: (txn, write) => {
@@ -142,7 +148,8 @@ export const put: Draw = ({ random, stamp }) => {
 const putRow: Draw = ({ random, items, stamp }) => {
   const id = random.below(ids)
   const row = random.chance(0.3) ? undefined : { id, shelf: random.below(shelves), stamp }
-  const [key, value] = [`row/${id}`, row && JSON.stringify(row)]
+  const key = `row/${id}`
+  const value = row && JSON.stringify(row)
   return {
     text: `${key} = ${value}`,
     run: async (txn, write) => {

@@ -20,12 +20,12 @@ import { channelsFrom } from '../cluster/connect-from.js'
 import type { ClusterWorld } from '../cluster/world.js'
 import type { Act, Scenario, Stage } from '../program/scenario.js'
 import type { BuiltInScenario, ScenarioTools } from './api.js'
-import { applyTo, definition, plainReads, put, stepKinds } from './serial-steps.js'
-import type { Model, Step } from './serial-steps.js'
+import { applyTo, definition, plainReads, put, stepKinds, type Model, type Step } from './serial-steps.js'
 
 const clients = 6
 const transactionsEach = 12
-const [roundsEach, roundMs] = [30, 60]
+const roundsEach = 30
+const roundMs = 60
 
 /** One run of a transaction's body. */
 interface Attempt {

@@ -4,8 +4,7 @@ import { TokenBucket } from '../../common/flow/token-bucket.js'
 import type { EngineStats } from '../../engine/api.js'
 import type { StoreConfig } from '../api.js'
 import { storeLimits } from '../config.js'
-import { WriteDebt } from './write-debt.js'
-import type { DebtSample } from './write-debt.js'
+import { WriteDebt, type DebtSample } from './write-debt.js'
 
 export const backlogLimits = {
   /**
@@ -143,7 +142,8 @@ export class CompactionBacklog<Peer> {
     if (this.freeBytes === Infinity || this.hasDamagedFiles) return 0
     // The next compaction of level 0 writes its output before it deletes its input.
     const garbageBytes = overlappingTableBytes + Math.min(overlappingTableBytes, topTableBytes)
-    const [rowBytes, spaceBytes] = [this.#tableBytes - overlappingTableBytes, this.#tableBytes + this.freeBytes]
+    const rowBytes = this.#tableBytes - overlappingTableBytes
+    const spaceBytes = this.#tableBytes + this.freeBytes
     const allowedBytes = Math.max(bytesMin, perRowByteMin * rowBytes, usedShare * spaceBytes - rowBytes)
     // Waiting helps only as far as compaction has work left, and writes do not wait for the work that a deletion has caused.
     return Math.min(garbageBytes - allowedBytes, this.debtBytes) / Math.max(bytesMin, rampShare * spaceBytes)

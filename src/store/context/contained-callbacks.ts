@@ -13,8 +13,7 @@ import type {
   ScanPage,
   ValuesPage,
 } from '../../engine/api.js'
-import { RefusedReadError } from '../api.js'
-import type { WriteOptions } from '../api.js'
+import { RefusedReadError, type WriteOptions } from '../api.js'
 
 const callbackFailed = (reason: string): StorageError => new RefusedReadError(failed(reason))
 

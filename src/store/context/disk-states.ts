@@ -1,7 +1,6 @@
 import type { StoreId } from '../../common/ids.js'
 import { DiskState } from '../../meta/conditions.js'
-import { haveMajority } from '../../common/cluster/region.js'
-import type { PeerRef } from '../../common/cluster/region.js'
+import { haveMajority, type PeerRef } from '../../common/cluster/region.js'
 import type { Message } from '../../raft/types.js'
 import {
   diskStateIn,

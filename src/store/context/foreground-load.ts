@@ -22,7 +22,8 @@ export class ForegroundLoad implements LoadSignal {
 
   /** Samples the request rate. Call it about once a second. */
   sample(nowMs: number): void {
-    const [last, work] = [this.#last, this.#ports.work()]
+    const last = this.#last
+    const work = this.#ports.work()
     this.#last = { atMs: nowMs, work, hasMany: (work - last.work) * 1_000 >= manyPerSecond * (nowMs - last.atMs) }
   }
 

@@ -1,9 +1,7 @@
 import { assert } from '../../common/assert.js'
 import type { Env } from '../../common/env.js'
-import { unknownHorizonMs } from '../../raft/horizon.js'
-import type { HorizonSource, LateHorizon } from '../../raft/horizon.js'
-import { horizonLeadMsMax } from '../api.js'
-import type { PdTime } from '../api.js'
+import { unknownHorizonMs, type HorizonSource, type LateHorizon } from '../../raft/horizon.js'
+import { horizonLeadMsMax, type PdTime } from '../api.js'
 
 /** The pause before PD is tried again for an upper bound. */
 const retryMs = 500

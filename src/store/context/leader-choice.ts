@@ -1,9 +1,7 @@
 import { compareDistances } from '../../common/cluster/distance.js'
-import { keepsVote } from '../../common/cluster/region.js'
-import type { PeerRef } from '../../common/cluster/region.js'
+import { keepsVote, type PeerRef } from '../../common/cluster/region.js'
 import type { RaftTiming } from '../../raft/timing.js'
-import { DiskState } from './disk-states.js'
-import type { DiskStates } from './disk-states.js'
+import { DiskState, type DiskStates } from './disk-states.js'
 import type { Neighbours, NeighboursHolder } from './neighbours.js'
 import type { Peer } from '../replica/peer.js'
 

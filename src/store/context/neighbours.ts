@@ -1,6 +1,5 @@
 import type { RegionId, StoreId } from '../../common/ids.js'
-import { haveMajority } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { haveMajority, type Region } from '../../common/cluster/region.js'
 import { Stability } from '../../meta/stability.js'
 import type { StoreDependencies } from '../api.js'
 import { storeLimits } from '../config.js'
@@ -103,7 +102,8 @@ export class Neighbours {
   /** Whether a store is in another zone than this one. False if either has no `zone` label. */
   isInOtherZone(id: StoreId): boolean {
     const { topology, storeId } = this.#shared.deps
-    const [own, other] = [topology?.zoneOf(storeId) ?? '', topology?.zoneOf(id) ?? '']
+    const own = topology?.zoneOf(storeId) ?? ''
+    const other = topology?.zoneOf(id) ?? ''
     return own !== '' && other !== '' && own !== other
   }
 

@@ -3,10 +3,8 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { StorageError } from '../../common/errors.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
-import { ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
-import { Cf } from '../../engine/api.js'
-import type { Engine, FamilyRange, ReadDone } from '../../engine/api.js'
+import { ok, type Result } from '../../common/result.js'
+import { Cf, type Engine, type FamilyRange, type ReadDone } from '../../engine/api.js'
 import type { StoreDependencies } from '../api.js'
 
 export interface RegionSize {
@@ -57,7 +55,8 @@ export function estimateSizes(ports: SizePorts, ranges: readonly Range[], done: 
     ranges.flatMap(dataRangesOf),
     andThen(ports, done, found => {
       const sizes = ranges.map((_, at) => {
-        const [values, records] = [found[2 * at]!, found[2 * at + 1]!]
+        const values = found[2 * at]!
+        const records = found[2 * at + 1]!
         const bytes = Math.round(values.bytes + records.bytes)
         const rawShare = Math.round((values.rawBytes + records.rawBytes) / compressionRatioMax)
         return {

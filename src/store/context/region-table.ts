@@ -3,8 +3,7 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import { isBeforeEnd } from '../../common/keys/key-range.js'
-import { knob, knobValue } from '../../common/knobs.js'
-import type { Knobs } from '../../common/knobs.js'
+import { knob, knobValue, type Knobs } from '../../common/knobs.js'
 
 /** The most regions in one block of the table. A larger block is split in two. */
 const blockRegions = knob('store.region-table.block', { usual: 256, least: 2 })

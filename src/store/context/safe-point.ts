@@ -1,8 +1,6 @@
-import { regionId } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { regionId, type Ts } from '../../common/ids.js'
 import { laterTs, readTs, tsBytes, tsZero, writeTs } from '../../common/keys/ts-codec.js'
-import { LogStateKind } from '../../engine/api.js'
-import type { RaftLog } from '../../engine/api.js'
+import { LogStateKind, type RaftLog } from '../../engine/api.js'
 
 const storeRecord = regionId(0)
 

@@ -1,5 +1,4 @@
-import { TickCount } from '../../raft/ticks.js'
-import type { Ticks } from '../../raft/ticks.js'
+import { TickCount, type Ticks } from '../../raft/ticks.js'
 
 /** An item that needs ticks. */
 export interface Timed {

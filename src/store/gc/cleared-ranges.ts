@@ -1,5 +1,4 @@
-import { regionsOverlap } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { regionsOverlap, type Region } from '../../common/cluster/region.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { dataFamilies, estimateSize } from '../context/region-size.js'
 import type { StoreShared } from '../context/shared.js'

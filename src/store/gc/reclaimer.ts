@@ -1,11 +1,9 @@
 import type { Region } from '../../common/cluster/region.js'
 import { readU32 } from '../../common/encoding/u32.js'
-import { BatchOp, batchRecordHeaderBytes, Cf } from '../../engine/api.js'
-import type { HiddenSize } from '../../engine/api.js'
+import { BatchOp, batchRecordHeaderBytes, Cf, type HiddenSize } from '../../engine/api.js'
 import { entryHeaderBytes } from '../replica/apply/entry.js'
 import type { Peer } from '../replica/peer.js'
-import { dataFamilies, estimateSize } from '../context/region-size.js'
-import type { SizePorts } from '../context/region-size.js'
+import { dataFamilies, estimateSize, type SizePorts } from '../context/region-size.js'
 import { denseWrites, Sample, weightOf } from './sample.js'
 
 /** A region is compacted when a quarter of its bytes or rows is dead, and that amounts to 1/32 of the split size. */

@@ -1,7 +1,6 @@
 import type { LogIndex } from '../../common/ids.js'
 import { keepsVote } from '../../common/cluster/region.js'
-import { stalledReplicasMax } from '../../wire/messages.js'
-import type { StalledReplica, StoreStats } from '../../wire/messages.js'
+import { stalledReplicasMax, type StalledReplica, type StoreStats } from '../../wire/messages.js'
 import { isCommitMerge } from '../replica/apply/merge-records.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'

@@ -9,8 +9,7 @@ import type { CheckPoint, DueCheck, StoreChecks, SuspectReplica } from '../api.j
 import { entryHeaderBytes, EntryKind, readEntryHeader, writeEntryHeader } from '../replica/apply/entry.js'
 import { CheckSchedule } from './check-schedule.js'
 import type { Quarantine } from './quarantine.js'
-import { leaderFor } from '../context/requests.js'
-import type { PeerLookup } from '../context/requests.js'
+import { leaderFor, type PeerLookup } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'
 

@@ -1,7 +1,6 @@
 import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { goldenRatio } from '../../common/golden-ratio.js'
-import { peerId, regionId } from '../../common/ids.js'
-import type { PeerId, RegionId } from '../../common/ids.js'
+import { peerId, regionId, type PeerId, type RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import { backoffMs } from '../../common/flow/backoffs.js'
 import { LogStateKind } from '../../engine/api.js'
@@ -139,7 +138,8 @@ export class CheckSchedule {
    */
   #noteTurns(): void {
     const { env, peers, config } = this.#shared
-    const [periodMs, wallMs] = [config.consistencyCheckMs, Math.floor(env.clock.wallMs())]
+    const periodMs = config.consistencyCheckMs
+    const wallMs = Math.floor(env.clock.wallMs())
     const sinceMs = this.#scannedWallMs
     // All stores search at the same wall times. A replica that marked a region long after the others would have it
     // checked twice.
@@ -192,7 +192,8 @@ export class CheckSchedule {
       writer.uint(id).uint(epochSum).uint(peerIds.length)
       for (const peer of peerIds) writer.uint(peer)
     }
-    const [batch, record] = [log.batch(), writer.finish()]
+    const batch = log.batch()
+    const record = writer.finish()
     batch.state(storeRecord, LogStateKind.Checks, record)
     log.append(batch, true, () => {})
     this.#isChanged = false
@@ -208,7 +209,8 @@ export class CheckSchedule {
     for (let left = reader.uint(); left > 0; left--)
       this.#pending.set(regionId(reader.uint()), { index: reader.uint(), sinceMs, attempts: 0 })
     while (!reader.isAtEnd) {
-      const [id, epochSum] = [regionId(reader.uint()), reader.uint()]
+      const id = regionId(reader.uint())
+      const epochSum = reader.uint()
       const peerIds = Array.from({ length: reader.uint() }, () => peerId(reader.uint()))
       this.#differences.set(id, { epochSum, peerIds })
     }

@@ -1,11 +1,9 @@
 import type { ServerError } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
-import { haveMajority, votes } from '../../common/cluster/region.js'
-import type { PeerRef, Region } from '../../common/cluster/region.js'
+import { haveMajority, votes, type PeerRef, type Region } from '../../common/cluster/region.js'
 import { BatchOp, Cf } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
-import { MessageType } from '../../raft/types.js'
-import type { Message } from '../../raft/types.js'
+import { MessageType, type Message } from '../../raft/types.js'
 import { DiskState, DiskStates } from '../context/disk-states.js'
 
 export interface DiskSpace {

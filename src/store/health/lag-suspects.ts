@@ -2,8 +2,7 @@
  * The replicas that `karst ctl` compares across stores, instead of all. One sample cannot distinguish a follower that is stuck from
  * one whose entries are in flight, so both are suspects.
  */
-import { votes } from '../../common/cluster/region.js'
-import type { PeerRef } from '../../common/cluster/region.js'
+import { votes, type PeerRef } from '../../common/cluster/region.js'
 import type { PeerId } from '../../common/ids.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
@@ -47,7 +46,8 @@ export class LagWatch {
 
   /** A leader counts its followers on connected stores. A replica that has lost entries counts itself. */
   metrics(shared: Shared, hasLostEntries: (peer: Peer) => boolean): Record<string, number> {
-    const [before, nowMs] = [this.#doubted, shared.env.clock.monotonicMs()]
+    const before = this.#doubted
+    const nowMs = shared.env.clock.monotonicMs()
     const counts = new Map<number, number>([[shared.deps.storeId, 0]])
     const count = (storeId: number): void => {
       counts.set(storeId, (counts.get(storeId) ?? 0) + 1)
@@ -57,7 +57,8 @@ export class LagWatch {
       if (hasLostEntries(peer)) count(shared.deps.storeId)
       for (const { peerId, storeId } of peer.isLeader ? doubtedVoters(shared, peer) : []) {
         if (!shared.neighbours.isLinked(storeId)) continue
-        const [match, known] = [peer.node.matchOf(peerId), before.get(peerId)]
+        const match = peer.node.matchOf(peerId)
+        const known = before.get(peerId)
         const sinceMs = known?.match === match ? known.sinceMs : nowMs
         this.#doubted.set(peerId, { match, sinceMs })
         if (nowMs - sinceMs >= stuckMs) count(storeId)

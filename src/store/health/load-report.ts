@@ -1,5 +1,4 @@
-import { busiestMax, slowMsMin } from '../../wire/schedule-messages.js'
-import type { RegionFlow, StoreLoad } from '../../wire/schedule-messages.js'
+import { busiestMax, slowMsMin, type RegionFlow, type StoreLoad } from '../../wire/schedule-messages.js'
 import type { BusyWatch } from '../context/busy-watch.js'
 import type { LatencyWatch } from '../context/latency-watch.js'
 import type { StoreShared } from '../context/shared.js'
@@ -37,11 +36,9 @@ export function storeLoad({ activeLeaders, busy, syncLatency, applyLatency, isSt
   for (const { regionId, load, isLeader } of activeLeaders)
     if (isLeader && load !== undefined) flows.push({ regionId, ...load.flow })
   const sum = (of: (flow: RegionFlow) => number): number => flows.reduce((total, flow) => total + of(flow), 0)
-  const [reads, writes, writtenBytes] = [
-    sum(flow => flow.reads),
-    sum(flow => flow.writes),
-    sum(flow => flow.writtenBytes),
-  ]
+  const reads = sum(flow => flow.reads)
+  const writes = sum(flow => flow.writes)
+  const writtenBytes = sum(flow => flow.writtenBytes)
   // A region's share of the store's load, by requests or by written bytes, whichever is larger.
   const shareOf = (flow: RegionFlow): number =>
     Math.max((flow.reads + flow.writes) / Math.max(1, reads + writes), flow.writtenBytes / Math.max(1, writtenBytes))
@@ -49,6 +46,7 @@ export function storeLoad({ activeLeaders, busy, syncLatency, applyLatency, isSt
     .filter(flow => shareOf(flow) > 0)
     .sort((left, right) => shareOf(right) - shareOf(left))
     .slice(0, busiestMax)
-  const [syncMs, applyMs] = [diskMsOf(syncLatency, busy), diskMsOf(applyLatency, busy)]
+  const syncMs = diskMsOf(syncLatency, busy)
+  const applyMs = diskMsOf(applyLatency, busy)
   return { reads, writes, writtenBytes, busiest, syncMs, applyMs, isStopping, busyPercent: busy.percent }
 }

@@ -1,5 +1,4 @@
-import { keepsVote, sameEpoch, votes } from '../../common/cluster/region.js'
-import type { PeerRef, Region } from '../../common/cluster/region.js'
+import { keepsVote, sameEpoch, votes, type PeerRef, type Region } from '../../common/cluster/region.js'
 import type { Operator, ReceivedOperator } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { HandOver } from '../leadership/hand-over.js'

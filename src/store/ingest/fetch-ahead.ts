@@ -1,5 +1,4 @@
-import { knob, knobValue } from '../../common/knobs.js'
-import type { Knobs } from '../../common/knobs.js'
+import { knob, knobValue, type Knobs } from '../../common/knobs.js'
 import type { Peer } from '../replica/peer.js'
 import type { Fetch, FileFetches } from './file-fetches.js'
 import { ingestLimits } from './limits.js'

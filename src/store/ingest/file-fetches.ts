@@ -122,7 +122,8 @@ export class FileFetches {
       this.#read(transfer, source, position, page => {
         if (page === undefined) return end()
         // A file takes space only once a source has it, but then all that it needs.
-        const [records, next] = [copyBytes(page.records), page.next && copyBytes(page.next)]
+        const records = copyBytes(page.records)
+        const next = page.next && copyBytes(page.next)
         upload.reserveRows(sizeOf(name), reserved => {
           if (!reserved.ok) return end()
           upload.add(records, added => {

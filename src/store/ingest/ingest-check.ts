@@ -1,7 +1,6 @@
 import { emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { Cf } from '../../engine/api.js'
-import type { IngestFailure } from '../../engine/api.js'
+import { Cf, type IngestFailure } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { Peer } from '../replica/peer.js'

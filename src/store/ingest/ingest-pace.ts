@@ -51,7 +51,8 @@ export class IngestPace {
     const [{ budget }, debts, timer] = [this.#shared, this.#debts, ++this.#timer]
     debts.sort((left, right) => right.owner.priority - left.owner.priority)
     const paid: Debt[] = []
-    const [time, nowMs] = [this.#time, this.#shared.env.clock.monotonicMs()]
+    const time = this.#time
+    const nowMs = this.#shared.env.clock.monotonicMs()
     // A timer cannot wait for less than a millisecond, so that much is lent.
     while (debts.length > 0 && debts[0]!.ms <= time.tokens(nowMs) + 1 && budget.waitMs(jobOf(debts[0]!)) === 0) {
       budget.chargeBytes(jobOf(debts[0]!), debts[0]!.bytes)

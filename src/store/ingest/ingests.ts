@@ -4,8 +4,7 @@ import type { ServerError } from '../../common/errors.js'
 import { storeId } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { DiskWatch } from '../health/disk-watch.js'
@@ -15,17 +14,14 @@ import { SnapshotRequests } from './snapshot-requests.js'
 import type { Done, FileTarget, FileUpload, PreparedIngest, StoreIngests } from '../ingest-api.js'
 import { AppendGate } from './append-gate.js'
 import { FileFetches } from './file-fetches.js'
-import { IngestApply } from './ingest-apply.js'
-import type { IngestApplyPorts } from './ingest-apply.js'
+import { IngestApply, type IngestApplyPorts } from './ingest-apply.js'
 import { checkIngest } from './ingest-check.js'
 import { fileIdBytes, fileNameBytes } from '../replica/apply/ingest-entry.js'
 import { IngestPace } from './ingest-pace.js'
-import { IngestProposal, rangeOfFiles } from './ingest-proposal.js'
-import type { ProposalPorts } from './ingest-proposal.js'
+import { IngestProposal, rangeOfFiles, type ProposalPorts } from './ingest-proposal.js'
 import { Level0Room } from './level0-room.js'
 import { busy, compactionHold, ingestLimits, invalid } from './limits.js'
-import { StagedFiles } from './staged-files.js'
-import type { HeldFile, KeepsFor } from './staged-files.js'
+import { StagedFiles, type HeldFile, type KeepsFor } from './staged-files.js'
 import { Uploads } from './uploads.js'
 
 export interface IngestPorts
@@ -160,7 +156,8 @@ export class Ingests implements StoreIngests {
     if (files.length > ingestLimits.filesPerIngestMax || files.some(({ length }) => length !== fileNameBytes)) {
       return respond(err(invalid('the list of files is malformed')))
     }
-    const [names, target] = [files.map(copyBytes), { regionId, version }]
+    const names = files.map(copyBytes)
+    const target = { regionId, version }
     const promise = (): void => {
       for (const held of this.#files.present(names)) this.#files.promise(held, target, afterIndex)
     }

@@ -11,20 +11,16 @@
  * alone also carries their commit records, if a replica with a later safe point may have collected them.
  */
 import { compareBytes, toHex } from '../../common/encoding/bytes.js'
-import { isUnreadable } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isUnreadable, type ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { tsBytes, tsMax, tsZero } from '../../common/keys/ts-codec.js'
-import { Cf } from '../../engine/api.js'
-import type { StagedFile } from '../../engine/api.js'
+import { Cf, type StagedFile } from '../../engine/api.js'
 import { BatchWriter, readBatch } from '../../engine/batch-writer.js'
 import type { VersionedRows } from '../api.js'
 import type { ExistingRow, WalkDone } from '../ingest-api.js'
 import type { KeyHistory } from '../replica/apply/ingest-entry.js'
-import { tsOf, walkKeys } from './key-walk.js'
-import type { WalkPorts } from './key-walk.js'
+import { tsOf, walkKeys, type WalkPorts } from './key-walk.js'
 import { busy, ingestLimits, invalid } from './limits.js'
 
 interface ExaminePorts extends WalkPorts {
@@ -78,7 +74,8 @@ export function examineKeys(
   walkKeys(ports, walked, Cf.Write, visit, failure => {
     const error = failure === undefined ? refusal() : busy(`cannot read the files' keys: ${failure.message}`)
     if (error !== undefined) return done(err(error))
-    const [safePoint, deletes] = [ports.safePoint.ts, new BatchWriter()]
+    const safePoint = ports.safePoint.ts
+    const deletes = new BatchWriter()
     for (const { key, value } of readBatch(found.view()))
       if (tsOf(key) > safePoint || !rules.isDelete(value)) deletes.put(Cf.Write, key, value)
     done(ok({ safePoint, deletes: deletes.finish() }))
@@ -92,7 +89,8 @@ function collectableRecords(rules: VersionedRows, safePoint: Ts): (row: Existing
     const { engineKey, ingestedTs } = row
     if (engineKey !== current?.engineKey)
       current = { engineKey, now: rules.classifierAt(safePoint), later: rules.classifierAt(tsMax) }
-    const [now, later] = [verdictOf(current.now, row), verdictOf(current.later, row)]
+    const now = verdictOf(current.now, row)
+    const later = verdictOf(current.later, row)
     const valueKey = now === 'keep' && later === 'drop' ? rules.longValueKey(row) : undefined
     return valueKey !== undefined && tsOf(valueKey) >= ingestedTs
   }

@@ -4,10 +4,8 @@ import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { readTs, tsBytes, tsZero } from '../../common/keys/ts-codec.js'
-import { ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
-import { Cf } from '../../engine/api.js'
-import type { Engine, ScanPage, StagedFile } from '../../engine/api.js'
+import { ok, type Result } from '../../common/result.js'
+import { Cf, type Engine, type ScanPage, type StagedFile } from '../../engine/api.js'
 import { readBatch } from '../../engine/batch-writer.js'
 import type { ExistingRow, Visit, WalkDone } from '../ingest-api.js'
 import { ingestLimits } from './limits.js'
@@ -140,7 +138,8 @@ class FileWalk {
         this.#position = page.value.next
         for (const { cf, key } of readBatch(page.value.records)) {
           if (cf !== family || !isTxnValueKey(key.length)) continue
-          const [last, engineKey] = [keys.at(-1), withoutTs(key)]
+          const last = keys.at(-1)
+          const engineKey = withoutTs(key)
           if (last !== undefined && compareBytes(last.engineKey, engineKey) === 0) last.ingestedTs = tsOf(key)
           else keys.push({ engineKey, ingestedTs: tsOf(key) })
         }

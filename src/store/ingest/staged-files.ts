@@ -1,7 +1,6 @@
 import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import { toHex } from '../../common/encoding/bytes.js'
-import { regionId } from '../../common/ids.js'
-import type { LogIndex } from '../../common/ids.js'
+import { regionId, type LogIndex } from '../../common/ids.js'
 import type { StagedFile } from '../../engine/api.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'

@@ -1,15 +1,19 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
 import { err, ok } from '../../common/result.js'
-import { restoredValueBytesMax, stagedRowLimits } from '../../meta/files/staged-rows.js'
-import type { BackupFile, WriteBatches, WrittenRows } from '../../meta/files/staged-rows.js'
+import {
+  restoredValueBytesMax,
+  stagedRowLimits,
+  type BackupFile,
+  type WriteBatches,
+  type WrittenRows,
+} from '../../meta/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../meta/files/tikv-file.js'
 import type { ConversionStep, FileDone, StagedFile, StagedFileWriter } from '../../engine/api.js'
 import type { SpaceClaim } from '../health/disk-watch.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Done, FileUpload } from '../ingest-api.js'
 import type { IngestPace } from './ingest-pace.js'
-import { ingestLimits, invalid, startAgain } from './limits.js'
-import type { Priority } from './limits.js'
+import { ingestLimits, invalid, startAgain, type Priority } from './limits.js'
 import type { StagedFiles } from './staged-files.js'
 import type { SpaceHolder, StagingSpace } from './staging-space.js'
 

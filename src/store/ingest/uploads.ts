@@ -1,16 +1,13 @@
 import type { ServerError } from '../../common/errors.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { DiskWatch } from '../health/disk-watch.js'
 import type { StoreShared } from '../context/shared.js'
 import type { FileTarget } from '../ingest-api.js'
 import type { IngestPace } from './ingest-pace.js'
 import { ingestLimits, Priority, startAgain } from './limits.js'
-import { encodeLabel } from './staged-files.js'
-import type { StagedFiles } from './staged-files.js'
+import { encodeLabel, type StagedFiles } from './staged-files.js'
 import { StagingSpace } from './staging-space.js'
-import { Upload } from './upload.js'
-import type { UploadPorts } from './upload.js'
+import { Upload, type UploadPorts } from './upload.js'
 
 type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded'>
 

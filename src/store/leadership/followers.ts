@@ -1,5 +1,4 @@
-import { damagedDownSeconds } from '../../common/cluster/region.js'
-import type { PeerRef } from '../../common/cluster/region.js'
+import { damagedDownSeconds, type PeerRef } from '../../common/cluster/region.js'
 import type { PeerId } from '../../common/ids.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'

@@ -2,8 +2,7 @@
  * A new leader has to send lagging followers old entries, and writes may wait for that. So before a planned transfer the target loads
  * those entries into its cache, while the old leader still serves.
  */
-import { logIndex } from '../../common/ids.js'
-import type { LogIndex, RegionId } from '../../common/ids.js'
+import { logIndex, type LogIndex, type RegionId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { Entry } from '../../raft/types.js'
 import { storeLimits } from '../config.js'

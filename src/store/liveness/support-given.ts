@@ -1,12 +1,10 @@
 import { assert } from '../../common/assert.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
 import { lateMessageTicks } from '../../raft/driver.js'
-import { noticesMax } from '../../wire/lease-heartbeat.js'
-import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../wire/lease-heartbeat.js'
+import { noticesMax, type LeaseHeartbeat, type LeaseResponse, type Notice } from '../../wire/lease-heartbeat.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
-import { drawId, silentTicks, timeoutTicks } from '../replica/promises/lease-timing.js'
-import type { PairTiming } from '../replica/promises/lease-timing.js'
+import { drawId, silentTicks, timeoutTicks, type PairTiming } from '../replica/promises/lease-timing.js'
 
 interface Ports extends PairTiming {
   readonly shared: Pick<StoreShared, 'env' | 'peers' | 'timetable' | 'voteGuard'>

@@ -1,8 +1,7 @@
 import { compareDistances } from '../../common/cluster/distance.js'
 import type { StoreId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
-import { MessageType } from '../../raft/types.js'
-import type { Message } from '../../raft/types.js'
+import { MessageType, type Message } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 import type { StoreShared } from '../context/shared.js'
 import type { FollowerChoice } from '../replica/follower-choice.js'
@@ -122,7 +121,8 @@ export class LazyFollowers {
       )
       .map(one => one.peerId)
     const needed = (voters.length + 1) >> 1
-    const [eager, lazy] = [voters.slice(0, needed), voters.slice(needed)]
+    const eager = voters.slice(0, needed)
+    const lazy = voters.slice(needed)
     return { region, demotions: counters.followersDemoted, eager, lazy, proposals: 0, bytes: 0, releasedIndex: 0 }
   }
 }

@@ -1,6 +1,5 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { peerId, regionId as idOfRegion, term, ts } from '../../common/ids.js'
-import type { RegionId } from '../../common/ids.js'
+import { peerId, regionId as idOfRegion, term, ts, type RegionId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { readTs, tsBytes, writeTs } from '../../common/keys/ts-codec.js'
 import { message as raftMessage } from '../../raft/message.js'

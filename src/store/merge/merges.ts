@@ -1,8 +1,6 @@
 import { assert } from '../../common/assert.js'
-import type { LogIndex, RegionId } from '../../common/ids.js'
-import { logIndex, plus } from '../../common/ids.js'
-import { sameEpoch } from '../../common/cluster/region.js'
-import type { Epoch, Region } from '../../common/cluster/region.js'
+import { type LogIndex, type RegionId, logIndex, plus } from '../../common/ids.js'
+import { sameEpoch, type Epoch, type Region } from '../../common/cluster/region.js'
 import type { Entry, HardState } from '../../raft/types.js'
 import type { ReplicaState } from '../replica/apply/applier.js'
 import type { AppliedMerge } from '../loop/apply-pump.js'
@@ -16,10 +14,16 @@ import {
   encodeRollbackMerge,
   hasTaken,
   prepareOf,
+  type CommitMerge,
+  type Merging,
 } from '../replica/apply/merge-records.js'
-import type { CommitMerge, Merging } from '../replica/apply/merge-records.js'
-import { mergeOutcome, mergeOutcomeAtSuccessor, takes, unequalText } from '../replica/apply/merge-rules.js'
-import type { MergeOutcome } from '../replica/apply/merge-rules.js'
+import {
+  mergeOutcome,
+  mergeOutcomeAtSuccessor,
+  takes,
+  unequalText,
+  type MergeOutcome,
+} from '../replica/apply/merge-rules.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'

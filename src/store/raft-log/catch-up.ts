@@ -1,9 +1,7 @@
 import { haveMajority, votes } from '../../common/cluster/region.js'
-import { isUnreadable } from '../../common/errors.js'
-import type { StorageError } from '../../common/errors.js'
+import { isUnreadable, type StorageError } from '../../common/errors.js'
 import { TokenBucket } from '../../common/flow/token-bucket.js'
-import { logIndex } from '../../common/ids.js'
-import type { PeerId, StoreId } from '../../common/ids.js'
+import { logIndex, type PeerId, type StoreId } from '../../common/ids.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import type { Result } from '../../common/result.js'
 import type { CatchUpPace, ReadEntries } from '../../raft/config.js'
@@ -131,7 +129,8 @@ export class CatchUp {
   /** Call it once a second. */
   poll(atMs: number): void {
     const { log, applier } = this.#shared
-    const [last, cost] = [this.#written, log.space.appendedBytes + applier.entriesApplied * entryCostBytes]
+    const last = this.#written
+    const cost = log.space.appendedBytes + applier.entriesApplied * entryCostBytes
     this.#written = { atMs, cost, perSecond: (1_000 * (cost - last.cost)) / Math.max(1, atMs - last.atMs) }
     for (const recipient of this.#recipients.values()) {
       const { storeId, waiting, reading } = recipient
@@ -248,7 +247,8 @@ export class CatchUp {
     entries: readonly Entry[],
   ): void {
     const bytes = payloadBytes(entries)
-    const [cost, atMs] = [bytes + entries.length * entryCostBytes, this.#nowMs]
+    const cost = bytes + entries.length * entryCostBytes
+    const atMs = this.#nowMs
     this.sentBytes += bytes
     this.#shared.budget.chargeBytes(jobOf[priority], cost)
     if (priority === 'paced') {

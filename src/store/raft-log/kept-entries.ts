@@ -9,8 +9,14 @@ import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { estimateSizes } from '../context/region-size.js'
 import type { LogNeeds } from './log-needs.js'
-import { budgetOf, cheaperSnapshot, indexBytesPerEntry, regionsToGiveUp } from './retention.js'
-import type { Budget, KeptRegion } from './retention.js'
+import {
+  budgetOf,
+  cheaperSnapshot,
+  indexBytesPerEntry,
+  regionsToGiveUp,
+  type Budget,
+  type KeptRegion,
+} from './retention.js'
 
 type Shared = Pick<StoreShared, 'config' | 'engine' | 'env' | 'guarded' | 'log'>
 

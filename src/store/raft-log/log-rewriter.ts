@@ -40,7 +40,8 @@ export class LogRewriter {
       (id, at) => (bytes += log.entryBytes(id)) > freeBytes || (at > 0 && bytes > rewriteBytesMax),
     )
     const batch = end < 0 ? regionIds : regionIds.slice(0, end)
-    let [left, reading] = [regionIds.slice(batch.length), batch.length]
+    let left = regionIds.slice(batch.length)
+    let reading = batch.length
     const onDurable = (): void => {
       this.#isBusy = false
       shared.guarded(() => done(left))

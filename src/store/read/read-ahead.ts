@@ -1,7 +1,6 @@
 import { assert } from '../../common/assert.js'
 import type { ServerError } from '../../common/errors.js'
-import { Stage } from '../../common/metrics/request-trace.js'
-import type { RequestTrace } from '../../common/metrics/request-trace.js'
+import { Stage, type RequestTrace } from '../../common/metrics/request-trace.js'
 import type { Result } from '../../common/result.js'
 
 /** The most bytes of a store's results that wait for their confirmation. A read beyond that runs after its confirmation. */

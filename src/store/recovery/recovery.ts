@@ -2,27 +2,30 @@ import { assert } from '../../common/assert.js'
 import { NewerFormatError } from '../../common/encoding/byte-codec.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import { isUnreadable, StorageError } from '../../common/errors.js'
-import { logIndex, plus, term } from '../../common/ids.js'
-import type { LogIndex, PeerId, RegionId } from '../../common/ids.js'
-import { decodeIngestHistory } from '../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../meta/files/ingest-history.js'
-import { peerOnStore } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
-import { Cf, LogStateKind } from '../../engine/api.js'
-import type { Engine, LogBatch } from '../../engine/api.js'
+import { logIndex, plus, term, type LogIndex, type PeerId, type RegionId } from '../../common/ids.js'
+import { decodeIngestHistory, type IngestHistory } from '../../meta/files/ingest-history.js'
+import { peerOnStore, type Region } from '../../common/cluster/region.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
+import { Cf, LogStateKind, type Engine, type LogBatch } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { Entry } from '../../raft/types.js'
-import { deleteRecords, initialApplied, visibleState, writeNewRegion } from '../replica/apply/applier.js'
-import type { ReplicaState } from '../replica/apply/applier.js'
+import {
+  deleteRecords,
+  initialApplied,
+  visibleState,
+  writeNewRegion,
+  type ReplicaState,
+} from '../replica/apply/applier.js'
 import { storeLimits } from '../config.js'
 import { takesIngest } from '../replica/apply/ingest-entry.js'
-import { decodeCommitMerge, decodeMergeFacts } from '../replica/apply/merge-records.js'
-import type { CommitMerge, MergeFacts } from '../replica/apply/merge-records.js'
+import {
+  decodeCommitMerge,
+  decodeMergeFacts,
+  type CommitMerge,
+  type MergeFacts,
+} from '../replica/apply/merge-records.js'
 import { takes } from '../replica/apply/merge-rules.js'
-import { freshHardState } from '../replica/peer.js'
-import type { PeerStart } from '../replica/peer.js'
+import { freshHardState, type PeerStart } from '../replica/peer.js'
 import { hasLogSinceSplit, initialHardState } from '../replica/peer-storage.js'
 import type { StoreShared } from '../context/shared.js'
 import {
@@ -41,8 +44,11 @@ import {
   raftKeysEnd,
   raftKeysStart,
   regionKey,
+  type ApplyState,
+  type DestroyedPeer,
+  type LogRecord,
+  type AbsorbedPeer,
 } from '../replica/apply/state-records.js'
-import type { ApplyState, DestroyedPeer, LogRecord, AbsorbedPeer } from '../replica/apply/state-records.js'
 
 const knobs = {
   /** The records of regions' states that are read at a time. */

@@ -16,8 +16,7 @@
  * it as consent to stop its heartbeats.
  */
 import { logIndex, peerId, term } from '../../common/ids.js'
-import { MessageType } from '../../raft/types.js'
-import type { Message } from '../../raft/types.js'
+import { MessageType, type Message } from '../../raft/types.js'
 
 const isResponse = ({ type }: Message): boolean => type === MessageType.HeartbeatResponse
 

@@ -1,9 +1,7 @@
-import { logIndex, plus } from '../../common/ids.js'
-import type { LogIndex, RegionId } from '../../common/ids.js'
+import { logIndex, plus, type LogIndex, type RegionId } from '../../common/ids.js'
 import type { RaftLog } from '../../engine/api.js'
 import { decodeConfChange } from '../../raft/confchange/conf-change.js'
-import { EntryType } from '../../raft/types.js'
-import type { Message, NodeId } from '../../raft/types.js'
+import { EntryType, type Message, type NodeId } from '../../raft/types.js'
 import { storeLimits } from '../config.js'
 
 /** The state of the sending peer that Removals needs. */

@@ -1,8 +1,7 @@
 import { assert } from '../../common/assert.js'
 import type { LogIndex } from '../../common/ids.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
-import { regionsOverlap, votes } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { regionsOverlap, votes, type Region } from '../../common/cluster/region.js'
 import { Cf, LogStateKind } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { Message } from '../../raft/types.js'
@@ -13,8 +12,13 @@ import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { backlogLimits } from '../context/compaction-backlog.js'
 import type { ArrivedSnapshot, SnapshotReceiver } from './snapshot-receiver.js'
-import { applyKey, decodeSnapshotData, encodeApplyState, encodeLogRecord } from '../replica/apply/state-records.js'
-import type { ApplyState } from '../replica/apply/state-records.js'
+import {
+  applyKey,
+  decodeSnapshotData,
+  encodeApplyState,
+  encodeLogRecord,
+  type ApplyState,
+} from '../replica/apply/state-records.js'
 
 type Shared = Pick<
   StoreShared,

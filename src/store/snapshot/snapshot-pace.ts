@@ -32,7 +32,8 @@ export function canWait({ env, config }: Pick<StoreShared, 'config' | 'env'>, pe
   if ((peer.load?.flow.writtenBytes ?? 0) > writtenBytesMax || peer.isDamaged || peer.damagedMembers.size > 0)
     return false
   const voters = peer.region?.peers.filter(votes) ?? []
-  const [nowMs, silentMsMax] = [env.clock.monotonicMs(), config.electionTicksMin * config.tickMs]
+  const nowMs = env.clock.monotonicMs()
+  const silentMsMax = config.electionTicksMin * config.tickMs
   return (
     voters.length >= votersMin &&
     voters.every(({ peerId }) => peerId !== to && peer.isAlive(peerId, nowMs, silentMsMax))
@@ -77,7 +78,8 @@ export class SnapshotPace {
 
   /** The time until the transfer may send its next chunk. */
   waitMs(transfer: Transfer): number {
-    const [nowMs, job] = [this.#ports.clock.monotonicMs(), this.jobOf(transfer)]
+    const nowMs = this.#ports.clock.monotonicMs()
+    const job = this.jobOf(transfer)
     const shareMs = this.#ports.budget.bandwidth(job) < 1 ? this.#leisurely.waitMs(nowMs) : 0
     return Math.ceil(Math.max(this.#all.waitMs(nowMs), shareMs, this.#ports.budget.waitMs(job)))
   }

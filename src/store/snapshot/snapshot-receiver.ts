@@ -1,6 +1,5 @@
 import type { ServerError, StorageError } from '../../common/errors.js'
-import { regionsOverlap } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { regionsOverlap, type Region } from '../../common/cluster/region.js'
 import type { StagedRows, StageDone } from '../../engine/api.js'
 import { MessageType } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'

@@ -1,21 +1,17 @@
 import { Backoffs } from '../../common/flow/backoffs.js'
 import { concatBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import { PackedKeys } from '../../common/encoding/packed-keys.js'
-import { isUnreadable, StorageError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isUnreadable, StorageError, type ServerError } from '../../common/errors.js'
 import type { LogIndex, PeerId, StoreId } from '../../common/ids.js'
 import { Histogram } from '../../common/metrics/histogram.js'
 import { decodeIngestHistory } from '../../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
-import { Cf } from '../../engine/api.js'
-import type { ScanPage } from '../../engine/api.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
+import { Cf, type ScanPage } from '../../engine/api.js'
 import { putsOf, splitBatch } from '../../engine/batch-writer.js'
 import type { Message, NodeId, RaftSnapshot } from '../../raft/types.js'
-import { attemptOf } from '../../transport/api.js'
-import type { CallResult, RpcChannel } from '../../transport/api.js'
+import { attemptOf, type CallResult, type RpcChannel } from '../../transport/api.js'
 import type { RaftEnvelope, Requests } from '../../wire/messages.js'
 import type { Pin } from '../api.js'
 import { rowFamilies } from '../replica/apply/applier.js'
@@ -24,12 +20,9 @@ import { confStateOf } from '../replica/apply/members.js'
 import { decodeMergeFacts } from '../replica/apply/merge-records.js'
 import type { Peer } from '../replica/peer.js'
 import { estimateSize } from '../context/region-size.js'
-import { readOf } from '../context/shared.js'
-import type { StoreShared } from '../context/shared.js'
-import { SnapshotDelegate } from './snapshot-delegate.js'
-import type { Delegation } from './snapshot-delegate.js'
-import { delegate, delegateFor } from './snapshot-delegation.js'
-import type { StandbyJob } from './snapshot-delegation.js'
+import { readOf, type StoreShared } from '../context/shared.js'
+import { SnapshotDelegate, type Delegation } from './snapshot-delegate.js'
+import { delegate, delegateFor, type StandbyJob } from './snapshot-delegation.js'
 import { canWait, SnapshotPace } from './snapshot-pace.js'
 import {
   applyKey,
@@ -40,8 +33,9 @@ import {
   ingestKey,
   mergeKey,
   regionKey,
+  type ApplyState,
+  type SnapshotData,
 } from '../replica/apply/state-records.js'
-import type { ApplyState, SnapshotData } from '../replica/apply/state-records.js'
 
 const knobs = {
   /** Chunks of one snapshot in flight. */

@@ -1,10 +1,8 @@
 import type { StoreApi } from '../api.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
-import { SnapshotArrivals } from './snapshot-arrivals.js'
-import type { ArrivalPorts } from './snapshot-arrivals.js'
-import { SnapshotInstaller } from './snapshot-installer.js'
-import type { InstallEvents } from './snapshot-installer.js'
+import { SnapshotArrivals, type ArrivalPorts } from './snapshot-arrivals.js'
+import { SnapshotInstaller, type InstallEvents } from './snapshot-installer.js'
 import { SnapshotReceiver } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 

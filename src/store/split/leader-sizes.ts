@@ -1,10 +1,8 @@
 import type { Region } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import type { Peer } from '../replica/peer.js'
-import { dataRangesOf, estimateSizes } from '../context/region-size.js'
-import type { RegionSize, SizePorts } from '../context/region-size.js'
+import { dataRangesOf, estimateSizes, type RegionSize, type SizePorts } from '../context/region-size.js'
 
 const knobs = {
   /** The regions in one request to the engine. */

@@ -69,7 +69,8 @@ export class LoadDivider {
 
   /** The number of candidates up to and including the key. */
   #placeOf(key: Uint8Array): number {
-    let [low, high] = [0, this.#keys.length]
+    let low = 0
+    let high = this.#keys.length
     while (low < high) {
       const middle = (low + high) >> 1
       if (compareBytes(this.#keys[middle]!, key) <= 0) low = middle + 1
@@ -84,10 +85,12 @@ export class LoadDivider {
     let sum = 0
     const below = this.#keys.map((_, at) => (sum += this.#counts[at]!) / this.#requests)
     const chosen: Uint8Array[] = []
-    let [wanted, reached] = [0, 0]
+    let wanted = 0
+    let reached = 0
     for (const [part, share] of this.#shares.slice(0, -1).entries()) {
       wanted += share
-      const [least, most] = [reached + partShareMin * share, 1 - partShareMin * this.#shares[part + 1]!]
+      const least = reached + partShareMin * share
+      const most = 1 - partShareMin * this.#shares[part + 1]!
       let best: number | undefined
       for (const [at, load] of below.entries()) {
         if (

@@ -1,5 +1,4 @@
-import { regionContains } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { regionContains, type Region } from '../../common/cluster/region.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
 import { busyPercentMin } from '../../wire/schedule-messages.js'
 import type { Peer } from '../replica/peer.js'

@@ -1,15 +1,12 @@
 import { Backoffs } from '../../common/flow/backoffs.js'
 import type { Region } from '../../common/cluster/region.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
 import type { LeaderSizes } from './leader-sizes.js'
-import { findBorders } from '../context/region-size.js'
-import type { RegionSize } from '../context/region-size.js'
+import { findBorders, type RegionSize } from '../context/region-size.js'
 import type { StoreShared } from '../context/shared.js'
-import { noIds } from './splits.js'
-import type { Splits } from './splits.js'
+import { noIds, type Splits } from './splits.js'
 
 const knobs = {
   /** The regions that one run measures. */

@@ -1,6 +1,5 @@
 import type { PeerId } from '../../common/ids.js'
-import { keepsVote } from '../../common/cluster/region.js'
-import type { PeerRef } from '../../common/cluster/region.js'
+import { keepsVote, type PeerRef } from '../../common/cluster/region.js'
 import type { StoreStats } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'

@@ -1,15 +1,12 @@
 import type { ServerError } from '../../common/errors.js'
 import { afterKey } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
 import { knob } from '../../common/knobs.js'
-import { Cf } from '../../engine/api.js'
-import type { ScanPage } from '../../engine/api.js'
+import { Cf, type ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import { readLater } from '../api.js'
-import type { RegionStore, RowDeletes } from '../api.js'
+import { readLater, type RegionStore, type RowDeletes } from '../api.js'
 
 /** The keys of one page become one Raft entry. */
 export const deletedRows = knob('store.range-delete.rows', { usual: 4_096, least: 1 })

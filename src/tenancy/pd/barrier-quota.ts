@@ -1,5 +1,4 @@
-import { holderOf, overQuota, Quota } from '../../common/flow/quota.js'
-import type { Client } from '../../common/flow/quota.js'
+import { holderOf, overQuota, Quota, type Client } from '../../common/flow/quota.js'
 import { err } from '../../common/result.js'
 import { Identity } from '../../common/roles.js'
 import { gcLimits } from '../../pd/core/gc-state.js'

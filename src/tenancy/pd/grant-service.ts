@@ -8,15 +8,12 @@ import { grantChange, grantKeyspaceMistake, grantLimits, grantNameMistake, isGra
 import { keyspacesOf } from '../../meta/keyspaces.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { PdNode } from '../../pd/pd-node.js'
 import { withoutScheme } from '../../runtime/network/advertise.js'
-import { attemptOf, expecting, memberRef, storeRef } from '../../transport/api.js'
-import type { HandlersOf, RpcChannel } from '../../transport/api.js'
+import { attemptOf, expecting, memberRef, storeRef, type HandlersOf, type RpcChannel } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
-import { checkGrants, tenantRefusal } from '../../security/grant-checks.js'
-import type { GrantPolicy } from '../../security/grant-checks.js'
+import { checkGrants, tenantRefusal, type GrantPolicy } from '../../security/grant-checks.js'
 import type { RegistryPlan, RegistryService } from './registry-service.js'
 
 export interface GrantPorts {

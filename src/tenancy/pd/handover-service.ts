@@ -1,18 +1,31 @@
 /** Moves a name to another number, on PD's leader: at the end of a keyspace's restore, and to undo that (docs/design/keyspaces.md). */
 import type { ServerError } from '../../common/errors.js'
-import { physicalOf } from '../../common/ids.js'
-import type { StoreId, Ts } from '../../common/ids.js'
+import { physicalOf, type StoreId, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { markOf } from '../../meta/files/restore-record.js'
 import { grantsOf } from '../../meta/grants.js'
-import { finishedOf, isReplacedName, originOf, parseKeyspaceRestore, pointOf } from '../../meta/keyspace-restores.js'
-import { restoreChange, restoreLengthMax, unfinishedOf } from '../../meta/keyspace-restores.js'
-import { unfinishedKeyspaceText, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import type { UnfinishedRestore } from '../../meta/keyspace-restores.js'
-import { keyspaceChange, keyspaceIdMax, keyspaceRanges, keyspacesOf, noKeyspaceText } from '../../meta/keyspaces.js'
-import type { Keyspace } from '../../meta/keyspaces.js'
+import {
+  finishedOf,
+  isReplacedName,
+  originOf,
+  parseKeyspaceRestore,
+  pointOf,
+  restoreChange,
+  restoreLengthMax,
+  unfinishedOf,
+  unfinishedKeyspaceText,
+  unfinishedRestores,
+  type UnfinishedRestore,
+} from '../../meta/keyspace-restores.js'
+import {
+  keyspaceChange,
+  keyspaceIdMax,
+  keyspaceRanges,
+  keyspacesOf,
+  noKeyspaceText,
+  type Keyspace,
+} from '../../meta/keyspaces.js'
 import type { Registry, RegistryChange } from '../../meta/registry.js'
 import * as machine from '../../meta/restore-machine.js'
 import type { Planned } from '../../meta/restore-machine.js'
@@ -288,7 +301,8 @@ function repetitionText(
   const { name, job } = sent
   const { finishedTs, point, replacedId } = finishedOf(registry, holder.id) ?? {}
   if (finishedTs === undefined || job.mode !== 'replace' || job.isAgain) return undefined
-  const [finishedMs, isSame] = [physicalOf(finishedTs), point === pointOf(job)]
+  const finishedMs = physicalOf(finishedTs)
+  const isSame = point === pointOf(job)
   if (!isSame && !(job.isRelative && nowMs - finishedMs < repeatMs)) return undefined
   const replaced = replacedId === undefined ? undefined : keyspacesOf(registry).byId(replacedId)
   const undo =

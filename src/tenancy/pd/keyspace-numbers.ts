@@ -1,7 +1,6 @@
 /** Finds out which numbers of keyspaces have data, on PD's leader. */
 import type { ServerError } from '../../common/errors.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { grantsOf } from '../../meta/grants.js'
 import { keyspaceIdMax, keyspaceRanges, keyspacesOf } from '../../meta/keyspaces.js'
 import type { MemberNode } from '../../pd/member-node.js'

@@ -1,11 +1,9 @@
 /** PD's requests for named keyspaces (docs/design/keyspaces.md). The HTTP and gRPC APIs are translations of these. */
 import { unfinishedKeyspaceText, unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import { keyspaceChange, keyspacesOf } from '../../meta/keyspaces.js'
-import type { Keyspace, Keyspaces } from '../../meta/keyspaces.js'
+import { keyspaceChange, keyspacesOf, type Keyspace, type Keyspaces } from '../../meta/keyspaces.js'
 import type { ServerError } from '../../common/errors.js'
 import { markOf } from '../../meta/files/restore-record.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { firstHistory, historyChange } from '../../meta/histories.js'
 import type { Registry } from '../../meta/registry.js'
 import { lateRemoval, operate } from '../../meta/restore-machine.js'

@@ -14,8 +14,7 @@ import { compareOf, putOp } from '../../pd/etcd/operations.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { HandlersOf, RpcHandler } from '../../transport/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
-import { restorePdWrites } from '../../wire/restore-writes.js'
-import type { RestorePdWrite } from '../../wire/restore-writes.js'
+import { restorePdWrites, type RestorePdWrite } from '../../wire/restore-writes.js'
 import type { RegistryService } from './registry-service.js'
 
 type Wrapped = RestorePdWrite | 'RestoreKeyspace' | 'StoreHeartbeat'
@@ -132,7 +131,8 @@ export class PdRestoreFence {
   async #mark({ record, revision }: Requests['MarkRestore']): Promise<RpcResult<'MarkRestore'>> {
     const obstacle = this.#obstacle
     if (obstacle !== undefined) return err(obstacle)
-    const [node, key] = [this.#node, utf8(restoreRecordKey)]
+    const node = this.#node
+    const key = utf8(restoreRecordKey)
     const { succeeded } = await node.etcd.txn({
       compare: [compareOf({ key, target: CompareTarget.mod, modRevision: revision })],
       success: [putOp({ key, value: utf8(record) })],

@@ -11,8 +11,7 @@
 import { Closure, closureText } from '../../meta/closure.js'
 import { firstReadTimes } from '../../meta/histories.js'
 import { lostNameText, unfinishedOf, unfinishedRestores } from '../../meta/keyspace-restores.js'
-import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping } from '../../meta/keyspaces.js'
-import type { Keyspace } from '../../meta/keyspaces.js'
+import { keyspaceIdOf, keyspacesOf, keyspacesOverlapping, type Keyspace } from '../../meta/keyspaces.js'
 import type { Registry, RegistrySource } from '../../meta/registry.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
@@ -78,7 +77,8 @@ function closedInRange(
 function finderOf(name: RpcName): ((request: Requests[RpcName], closed: Closed) => Obstacle | undefined) | undefined {
   const { work, inClosedKeyspace } = rowOf(name)
   if (inClosedKeyspace === 'served') return undefined
-  const [start, end] = [keyFieldsOf(name, 'engineStart')[0], keyFieldsOf(name, 'engineEnd')[0]]
+  const start = keyFieldsOf(name, 'engineStart')[0]
+  const end = keyFieldsOf(name, 'engineEnd')[0]
   if (start !== undefined && end !== undefined) {
     if (work === 'control') return undefined
     return (request, closed) => closedInRange(closed, keyAt(request, start), keyAt(request, end))
@@ -151,7 +151,8 @@ export class KeyspaceGate {
 
   handlers<Handlers extends RpcHandlers>(handlers: Handlers): Handlers {
     const gated = (name: RpcName, handler: RpcHandler<RpcName>): RpcHandler<RpcName> => {
-      const [find, findRead] = [finderOf(name), keyspaceOfRead[name]]
+      const find = finderOf(name)
+      const findRead = keyspaceOfRead[name]
       if (find === undefined) return handler
       return (request, respond, rpc) => {
         const keyspace = this.#closed && find(request, this.#closed)

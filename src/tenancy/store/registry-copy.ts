@@ -3,13 +3,11 @@
  * request on, and so that a lost PD can be rebuilt with it. The Raft log holds it in two records: a whole copy, and the changes since.
  * Most changes then write a few kilobytes, however large the registry is.
  */
-import { Registry } from '../../meta/registry.js'
-import type { RegistrySource } from '../../meta/registry.js'
+import { Registry, type RegistrySource } from '../../meta/registry.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
 import { err, ok } from '../../common/result.js'
-import { LogStateKind } from '../../engine/api.js'
-import type { RaftLog } from '../../engine/api.js'
+import { LogStateKind, type RaftLog } from '../../engine/api.js'
 import type { RpcHandler } from '../../transport/api.js'
 
 const storeRecord = regionId(0)

@@ -11,12 +11,10 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
 import { err, ok } from '../../common/result.js'
-import { PdRefusedError } from '../../pd/api.js'
-import type { PdClient } from '../../pd/api.js'
+import { PdRefusedError, type PdClient } from '../../pd/api.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
 import type { HandlersOf, RpcHandler } from '../../transport/api.js'
-import { restoreStoreWrites } from '../../wire/restore-writes.js'
-import type { RestoreStoreWrite } from '../../wire/restore-writes.js'
+import { restoreStoreWrites, type RestoreStoreWrite } from '../../wire/restore-writes.js'
 
 export interface RestoreFencePorts {
   readonly env: Env

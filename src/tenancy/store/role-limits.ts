@@ -27,7 +27,8 @@ const coversReserved = (start: Uint8Array, end: Uint8Array): boolean =>
 /** Transactional writes are checked too, because their values share a column family with raw ones. */
 function writesReserved(name: RpcName): ((request: Requests[RpcName]) => boolean) | undefined {
   if (!rowOf(name).writes) return undefined
-  const [start, end] = [keyFieldsOf(name, 'start')[0], keyFieldsOf(name, 'end')[0]]
+  const start = keyFieldsOf(name, 'start')[0]
+  const end = keyFieldsOf(name, 'end')[0]
   if (start === undefined || end === undefined) return keyTest(name, ['data'], isReserved)
   return request => coversReserved(keyAt(request, start), keyAt(request, end))
 }

@@ -6,18 +6,14 @@
  * transaction rolled back, or make its watches skip a commit. So the first such request splits the region at the edges of the keyspace,
  * and PD does not merge across them (pd/core/merge-checker.ts). Keyspaces that are never used in this way cost no region.
  */
-import type { Region } from '../../common/cluster/region.js'
-import { rangeOfRegion } from '../../common/cluster/region.js'
+import { type Region, rangeOfRegion } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
-import { isRegionError } from '../../common/errors.js'
-import type { ServerError } from '../../common/errors.js'
+import { isRegionError, type ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
+import { type KeyRange, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
 import { err } from '../../common/result.js'
-import { keyModes, keyspaceIn, spaceOf } from '../../common/tenant.js'
-import type { Tenant } from '../../common/tenant.js'
+import { keyModes, keyspaceIn, spaceOf, type Tenant } from '../../common/tenant.js'
 import type { StoreApi } from '../../store/api.js'
 import type { RpcHandler, RpcHandlers } from '../../transport/api.js'
 import type { RequestContext, RpcName } from '../../wire/messages.js'

@@ -1,10 +1,8 @@
 import type { DialRefusal } from '../../common/errors.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { Hello } from '../../wire/messages.js'
 import { LinkLog } from '../link-log.js'
-import { Link } from '../outgoing/link.js'
-import type { LinkParts } from '../outgoing/link.js'
+import { Link, type LinkParts } from '../outgoing/link.js'
 import { PeerPath } from '../peers/peer-path.js'
 
 export type ProbeParts = Omit<LinkParts, 'log' | 'path'>

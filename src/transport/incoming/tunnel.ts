@@ -8,13 +8,11 @@
  * closed, and the client treats what it has sent as after any lost connection. A node can be the client: its proof goes to the target.
  */
 import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env.js'
-import { overQuota, Quota } from '../../common/flow/quota.js'
-import type { Share } from '../../common/flow/quota.js'
+import { overQuota, Quota, type Share } from '../../common/flow/quota.js'
 import { FrameDecoder, encodeHello } from '../../wire/codec.js'
 import { FrameReader } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
-import { FrameKind } from '../../wire/messages.js'
-import type { Hello } from '../../wire/messages.js'
+import { FrameKind, type Hello } from '../../wire/messages.js'
 import { encodeReceipt, hasSegments } from '../../wire/segments.js'
 import { Counters } from '../counters.js'
 import { setDeadline } from '../deadline.js'

@@ -1,5 +1,4 @@
-import { isLimited, Quota, shareOf } from '../../common/flow/quota.js'
-import type { Client, Share } from '../../common/flow/quota.js'
+import { isLimited, Quota, shareOf, type Client, type Share } from '../../common/flow/quota.js'
 import { err } from '../../common/result.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
 import type { ResponseSize } from '../../wire/response-sizes.js'

@@ -16,7 +16,8 @@ export class Stall {
 
   /** Call it once per check interval. @returns the length of the stall in ms */
   sample(sentBytes: number, unreadBytes: number): number {
-    const [takenBytes, reportedBytes] = [sentBytes - unreadBytes, Math.min(this.reportedBytes, sentBytes)]
+    const takenBytes = sentBytes - unreadBytes
+    const reportedBytes = Math.min(this.reportedBytes, sentBytes)
     // Add both measures of progress. They advance separately, because the kernel accepts far more than the client has read.
     const readBytes = takenBytes + reportedBytes
     const lostMs = transportLimits.tickMs - msAtMinimumRate(readBytes - this.#readBytes)

@@ -1,5 +1,4 @@
-import { expecting } from '../api.js'
-import type { NodeRef, RpcChannel } from '../api.js'
+import { expecting, type NodeRef, type RpcChannel } from '../api.js'
 
 /** One channel for each address and expected node. A store and its replacement may have the same address, and must not share one. */
 export class ChannelCache {

@@ -2,12 +2,10 @@ import type { Connection, ConnectionHandler, Env, Timer } from '../../common/env
 import { copyBytes } from '../../common/encoding/bytes.js'
 import type { DialRefusal } from '../../common/errors.js'
 import { FrameDecoder, encodeHello, encodeProof, encodeProtocolError, encodeRequest } from '../../wire/codec.js'
-import { FrameReader, describeFrameError } from '../../wire/frame.js'
-import type { FrameError } from '../../wire/frame.js'
+import { FrameReader, describeFrameError, type FrameError } from '../../wire/frame.js'
 import { FrameWriter } from '../../wire/frame-writer.js'
-import { FrameKind, responseBit } from '../../wire/messages.js'
+import { FrameKind, responseBit, type Hello } from '../../wire/messages.js'
 import { rowOf } from '../../wire/requests.js'
-import type { Hello } from '../../wire/messages.js'
 import {
   Framing,
   PacingKind,
@@ -18,8 +16,7 @@ import {
   receiptLagShift,
 } from '../../wire/segments.js'
 import { setDeadline } from '../deadline.js'
-import { DiallerHandshake } from '../auth/handshake.js'
-import type { ClusterSecret } from '../auth/handshake.js'
+import { DiallerHandshake, type ClusterSecret } from '../auth/handshake.js'
 import type { LinkLog } from '../link-log.js'
 import { transportLimits } from '../limits.js'
 import type { PeerPath } from '../peers/peer-path.js'

@@ -1,6 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import { segmentBytesMax } from '../../wire/segments.js'
 import { SendWindow } from './send-window.js'
 

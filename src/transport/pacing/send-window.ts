@@ -210,7 +210,8 @@ export class SendWindow {
 
   /** @param flights  all that one receipt confirms, oldest first; at least one */
   confirmed(flights: readonly Flight[], nowMs: number): void {
-    const [newest, round] = [flights.at(-1)!, this.#round]
+    const newest = flights.at(-1)!
+    const round = this.#round
     const bytes = this.release(flights)
     this.#delivered += bytes
     const rttMs = nowMs - newest.sentAtMs
@@ -231,7 +232,9 @@ export class SendWindow {
 
   /** The window for the rate at which bytes were delivered while `flight` was under way. */
   #wantedBytes(flight: Flight, nowMs: number): number {
-    const [baseMs, targetMs, rttMs] = [this.#base.ms, this.#base.targetMs, nowMs - flight.sentAtMs]
+    const baseMs = this.#base.ms
+    const targetMs = this.#base.targetMs
+    const rttMs = nowMs - flight.sentAtMs
     const steadyRate = (this.#delivered - flight.deliveredBefore) / Math.max(rttMs, 1)
     // A short burst shows a higher rate than its size per round trip. A traffic shaper may let it pass faster than its limit, so the
     // interval has a lower bound.
@@ -265,7 +268,8 @@ export class SendWindow {
   }
 
   #endRound({ rttMsMin, wantedBytes, batchBytes, isLimited }: Round, nowMs: number): void {
-    const [base, isLone] = [this.#base, this.#isLone]
+    const base = this.#base
+    const isLone = this.#isLone
     const queueMs = rttMsMin - base.ms
     const isQueued = queueMs > base.targetMs
     // A large window has more samples, so its lowest one would let it overlook congestion that makes small windows back off.

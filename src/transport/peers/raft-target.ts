@@ -13,20 +13,16 @@ import { encodeSteady, encodeSteadyInParts } from '../../wire/steady-frame.js'
 import { Backoff } from '../outgoing/backoff.js'
 import type { Incarnations } from '../auth/incarnations.js'
 import type { Counters } from '../counters.js'
-import { nodeMismatch, staleText } from '../auth/handshake.js'
-import type { ClusterSecret } from '../auth/handshake.js'
-import { senderKnobs, transportLimits } from '../limits.js'
-import type { SenderLimits } from '../limits.js'
-import { Link } from '../outgoing/link.js'
-import type { LinkOwner } from '../outgoing/link.js'
+import { nodeMismatch, staleText, type ClusterSecret } from '../auth/handshake.js'
+import { senderKnobs, transportLimits, type SenderLimits } from '../limits.js'
+import { Link, type LinkOwner } from '../outgoing/link.js'
 import { LinkLog } from '../link-log.js'
 import type { PeerPath } from './peer-path.js'
 import type { PeerPaths } from './peer-paths.js'
 import type { QueueBudget } from './queue-budget.js'
 import { AppendQueues } from '../segments/append-queues.js'
 import type { Compression } from '../segments/compression.js'
-import { mediumBytesMax, smallBytesMax } from '../segments/segment-sender.js'
-import type { SegmentSender } from '../segments/segment-sender.js'
+import { mediumBytesMax, smallBytesMax, type SegmentSender } from '../segments/segment-sender.js'
 import type { StaggeredEnds } from '../segments/staggered-ends.js'
 
 export interface RaftTargetParts {
@@ -310,7 +306,8 @@ export class RaftTarget implements LinkOwner {
     const needsPacing = this.#path.needsPacing(nowMs)
     const { unpacedBytesMax } = this.#limits
     if (!needsPacing && appends.isEmpty && this.#queueBytes <= unpacedBytesMax) return
-    const [queue, sizes] = [this.#queue, this.#sizes]
+    const queue = this.#queue
+    const sizes = this.#sizes
     this.#clearQueue()
     queue.forEach((envelope, at) => {
       const bytes = sizes[at]!

@@ -3,8 +3,14 @@ import type { RaftEnvelope } from '../../wire/messages.js'
 import { envelopeBytes } from '../../wire/raft-block.js'
 import { isAppend } from '../../wire/raft-rules.js'
 import { RepeatedAppends } from './repeated-appends.js'
-import { Stream, mediumBytesMax, smallBytesMax, streamFor } from './segment-sender.js'
-import type { QueuedStream, SegmentSender } from './segment-sender.js'
+import {
+  Stream,
+  mediumBytesMax,
+  smallBytesMax,
+  streamFor,
+  type QueuedStream,
+  type SegmentSender,
+} from './segment-sender.js'
 import type { StaggeredEnds } from './staggered-ends.js'
 
 /** Envelopes share a frame up to this size. */

@@ -71,7 +71,8 @@ export class PacedInput {
 
   /** Only authenticated nodes may compress, so that a client's frames never take more memory than it has sent. */
   #onSegment(frame: FrameReader): FrameError | undefined {
-    const [parts, ports] = [this.#parts, this.#ports]
+    const parts = this.#parts
+    const ports = this.#ports
     const { isPeer } = ports.connection
     this.#segments ??= new SegmentReceiver(parts, ports.connection, isPeer ? parts.compression : undefined, inner =>
       ports.onFrame(inner),

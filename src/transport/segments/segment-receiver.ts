@@ -1,9 +1,7 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
-import { FrameReader } from '../../wire/frame.js'
-import type { FrameError } from '../../wire/frame.js'
+import { FrameReader, type FrameError } from '../../wire/frame.js'
 import { PacingKind, SegmentFlag, segmentBytesMax } from '../../wire/segments.js'
-import { FrameJoiner } from '../frame-joiner.js'
-import type { FrameSink, JoinerParts } from '../frame-joiner.js'
+import { FrameJoiner, type FrameSink, type JoinerParts } from '../frame-joiner.js'
 import type { Unfinished } from '../memory/partial-frames.js'
 import type { Compression, Decompressor } from './compression.js'
 

@@ -6,8 +6,7 @@ import { loopLagMs } from '../pacing/loop-lag.js'
 import type { PacedStream, Pacer } from '../pacing/pacer.js'
 import type { Flight } from '../pacing/send-window.js'
 import type { PeerPath } from '../peers/peer-path.js'
-import { CompressionTrial } from './compression.js'
-import type { Compression, Compressor } from './compression.js'
+import { CompressionTrial, type Compression, type Compressor } from './compression.js'
 
 /** The streams of a connection. Frames are sorted by size, so that none waits behind a much larger one. */
 export const Stream = { Control: 0, Small: 1, Medium: 2, Large: 3 } as const

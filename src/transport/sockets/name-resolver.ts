@@ -1,8 +1,6 @@
-import dns from 'node:dns'
-import type { LookupAddress } from 'node:dns'
+import dns, { type LookupAddress } from 'node:dns'
 import type { Env } from '../../common/env.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { setDeadline } from '../deadline.js'
 import { transportLimits } from '../limits.js'
 

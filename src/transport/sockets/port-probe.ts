@@ -1,7 +1,6 @@
 import { createServer } from 'node:net'
 import type { Random } from '../../common/env.js'
-import { formatAddress } from '../address.js'
-import type { HostAndPort } from '../address.js'
+import { formatAddress, type HostAndPort } from '../address.js'
 
 const reasons: Readonly<Record<string, string>> = {
   EADDRINUSE: 'the port is taken',

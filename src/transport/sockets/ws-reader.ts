@@ -100,7 +100,8 @@ export class MessageReader {
     const at = this.#at
     const here = this.#to - at
     if (here < 2) return undefined
-    const [first, second] = [this.#slab[at]!, this.#slab[at + 1]!]
+    const first = this.#slab[at]!
+    const second = this.#slab[at + 1]!
     if ((first & 0x70) !== 0) return 'a frame uses an extension'
     if (second >= 0x80) return 'a server must not mask frames'
     const bodyAt = at + (second < 126 ? 2 : second === 126 ? 4 : 10)

@@ -1,10 +1,7 @@
-import { constants } from 'node:crypto'
-import type { X509Certificate } from 'node:crypto'
+import { constants, type X509Certificate } from 'node:crypto'
 import type { Server as NetServer, Socket } from 'node:net'
-import { createServer } from 'node:tls'
-import type { TLSSocket } from 'node:tls'
-import { identityOf } from '../../common/roles.js'
-import type { Identity } from '../../common/roles.js'
+import { createServer, type TLSSocket } from 'node:tls'
+import { identityOf, type Identity } from '../../common/roles.js'
 import type { LoadedTls, TlsCredentials } from './credentials.js'
 import { OpenConnections } from './open-connections.js'
 import { certificateProblem, handshakeFailure, refusalCodeHeader, refusalHeader } from './tls-errors.js'
@@ -137,7 +134,8 @@ export class TlsAcceptor {
     const pending = this.#pending.get(endsOf(socket))
     if (pending === undefined) return void socket.destroy()
     this.#handshaking.delete(pending.tcp)
-    const [identity, remote] = [this.#identify(socket), remoteOf(socket)]
+    const identity = this.#identify(socket)
+    const remote = remoteOf(socket)
     if ('reason' in identity) this.#hooks.onRefused(remote, identity.reason)
     else this.#open.add(socket, [identity, socket.getPeerX509Certificate()!, remote])
     onFirstBytes(socket, first => {

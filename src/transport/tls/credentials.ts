@@ -1,8 +1,13 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { checkServerIdentity, createSecureContext } from 'node:tls'
-import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls'
+import {
+  checkServerIdentity,
+  createSecureContext,
+  type ConnectionOptions,
+  type SecureContext,
+  type TLSSocket,
+} from 'node:tls'
 import { OpenConnections } from './open-connections.js'
 import { encodingOf } from '../../common/encoding/bytes.js'
 import { realTime } from '../../common/real-time.js'
@@ -136,7 +141,8 @@ export class TlsCredentials {
     this.#isChecking = true
     this.#readAtMs = realTime.monotonicMs()
     try {
-      const [pem, old] = [this.#readAll(), this.#loaded.pem]
+      const pem = this.#readAll()
+      const old = this.#loaded.pem
       if (pem.ca !== old.ca || pem.cert !== old.cert || pem.key !== old.key) {
         const loaded = this.#load(pem)
         if (this.#hooks.check !== undefined) await this.#hooks.check(loaded)
@@ -196,7 +202,8 @@ export class TlsCredentials {
   }
 
   #load(pem: Pem): LoadedTls {
-    const [authorities, chain] = [this.#certificates('ca', pem), this.#certificates('cert', pem)]
+    const authorities = this.#certificates('ca', pem)
+    const chain = this.#certificates('cert', pem)
     const key = this.#attempt('key', 'is not an unencrypted PEM key', () => {
       if (!pem.key.includes('PRIVATE KEY-----')) throw new Error('it contains no PEM private key')
       if (/BEGIN ENCRYPTED|,ENCRYPTED/.test(pem.key))

@@ -5,11 +5,9 @@ import { err, ok } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { AcquirePessimisticLockRequest } from '../../mvcc/commands.js'
 import type { KeyView, Version } from '../../mvcc/key-view.js'
-import { lockInfo, LockType, longerTtl, newLock } from '../../mvcc/lock.js'
-import type { Lock } from '../../mvcc/lock.js'
+import { lockInfo, LockType, longerTtl, newLock, type Lock } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
-import { readVersions } from './decide.js'
-import type { Action } from './decide.js'
+import { readVersions, type Action } from './decide.js'
 import { abort, writeConflict } from './key-errors.js'
 
 /** The requested facts about a key, as of its lock. Values are borrowed. */

@@ -7,11 +7,9 @@ import { BatchWriter } from '../../engine/batch-writer.js'
 import type { MemoryLock } from '../../mvcc/concurrency-manager.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { versionKey } from '../../mvcc/keys.js'
-import { encodeLock, LockType } from '../../mvcc/lock.js'
-import type { Lock } from '../../mvcc/lock.js'
+import { encodeLock, LockType, type Lock } from '../../mvcc/lock.js'
 import { scratchBytes, typeOf } from '../../mvcc/record-bytes.js'
-import { encodeWrite, WriteType } from '../../mvcc/write.js'
-import type { Write } from '../../mvcc/write.js'
+import { encodeWrite, WriteType, type Write } from '../../mvcc/write.js'
 
 /** A change of a key's lock. Pessimistic locks may be kept in memory instead of in the engine. */
 export interface LockChange {
@@ -48,7 +46,8 @@ export interface AcquiredLock {
 
 const writer = new BatchWriter()
 const slab = new ByteSlab()
-const [keyScratch, recordScratch] = [scratchBytes(), scratchBytes()]
+const keyScratch = scratchBytes()
+const recordScratch = scratchBytes()
 
 /**
  * Collects a command's changes while it runs. If the command fails, all are discarded.

@@ -6,8 +6,7 @@ import type { CheckSecondaryLocksRequest, SecondaryLocks } from '../../mvcc/comm
 import type { KeyView } from '../../mvcc/key-view.js'
 import { lockInfo, LockType } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
-import { readVersions } from './decide.js'
-import type { Action } from './decide.js'
+import { readVersions, type Action } from './decide.js'
 import { collapsePrevious, putRollback, remindLock } from './rollback-records.js'
 
 /** Determines the outcome of an abandoned async commit: it is committed if and only if all of its keys were prewritten. */

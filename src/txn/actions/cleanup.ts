@@ -4,11 +4,9 @@ import { err, ok } from '../../common/result.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { BatchRollbackRequest, CleanupRequest } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
-import { lockInfo } from '../../mvcc/lock.js'
-import type { Lock } from '../../mvcc/lock.js'
+import { lockInfo, type Lock } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
-import { readVersions } from './decide.js'
-import type { Action } from './decide.js'
+import { readVersions, type Action } from './decide.js'
 import { collapsePrevious, putRollback, remindLock, rollbackLock } from './rollback-records.js'
 
 /** Rolls back one key, usually a primary, on behalf of another transaction that met its lock. */

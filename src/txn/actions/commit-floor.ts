@@ -11,14 +11,12 @@
  * responds once PD has reached it, so a correct client's commit timestamp is always above it. It is not the lock's `min_commit_ts`, because
  * a client that leaves that at 0 may be unable to retry after a reader has pushed it.
  */
-import { physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { physicalOf, type Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { tenantLimits } from '../../common/tenant.js'
 import type { KeyView } from '../../mvcc/key-view.js'
-import { LockType } from '../../mvcc/lock.js'
-import type { Lock } from '../../mvcc/lock.js'
+import { LockType, type Lock } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
 import { abort } from './key-errors.js'
 import type { Prewritable } from './prewrite-key.js'
@@ -48,7 +46,8 @@ export function holdStreams({ key, engineKey }: KeyView, lock: Lock, commitTs: T
  * cannot be pushed, so a tenant could otherwise hold them for ever by adding locks as fast as they are rolled back.
  */
 export function tooOld(key: Uint8Array, { startTs, floorTs = startTs }: Lock): KeyError | undefined {
-  const [ageMs, limitMs] = [physicalOf(floorTs) - physicalOf(startTs), tenantLimits.lockTtlMsMax]
+  const ageMs = physicalOf(floorTs) - physicalOf(startTs)
+  const limitMs = tenantLimits.lockTtlMsMax
   if (ageMs <= limitMs) return undefined
   const detail = `the transaction began ${ageMs} ms ago, and a tenant's may last ${limitMs} ms: start a new one`
   return abort('InvalidRequest', startTs, key, detail)

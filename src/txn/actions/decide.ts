@@ -4,15 +4,13 @@ import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import type { KeyError } from '../../common/keys/key-error.js'
 import { encodedLength, encodeInto } from '../../common/encoding/memcomparable.js'
-import { err } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, type Result } from '../../common/result.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
 import type { Mutation } from '../../mvcc/commands.js'
 import type { ConcurrencyManager, MemoryLock } from '../../mvcc/concurrency-manager.js'
 import { KeyView, Unread } from '../../mvcc/key-view.js'
 import type { KeyMemory, KeyRead } from '../../mvcc/prefetch.js'
-import { Changes } from './changes.js'
-import type { AcquiredLock, Batch, ReleasedLock } from './changes.js'
+import { Changes, type AcquiredLock, type Batch, type ReleasedLock } from './changes.js'
 import { abort, isAhead } from './key-errors.js'
 
 /**
@@ -96,7 +94,8 @@ export function decide<Request, Value>(
   const unstarted = reads.find(({ startTs }) => startTs === tsZero)
   if (unstarted !== undefined)
     return refused(abort('InvalidRequest', tsZero, unstarted.key, 'the start timestamp is 0: get one from PD'))
-  const [latestTs, readTs] = [action.latestTs(request), action.readTs?.(request) ?? tsZero]
+  const latestTs = action.latestTs(request)
+  const readTs = action.readTs?.(request) ?? tsZero
   if (concurrency.isAhead(latestTs) || !concurrency.raiseMaxTs(readTs)) {
     return refused(isAhead(laterTs(latestTs, readTs), reads[0]?.key ?? emptyBytes))
   }

@@ -3,17 +3,13 @@ import { err, ok } from '../../common/result.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { FlushRequest, Mutation, PrewriteTxn } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
-import { LockType, longerTtl } from '../../mvcc/lock.js'
-import type { Lock } from '../../mvcc/lock.js'
+import { LockType, longerTtl, type Lock } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
-import { earlierFloorTs, tooOld, withFloor } from './commit-floor.js'
-import type { Guardable } from './commit-floor.js'
-import { readVersions } from './decide.js'
-import type { Action } from './decide.js'
+import { earlierFloorTs, tooOld, withFloor, type Guardable } from './commit-floor.js'
+import { readVersions, type Action } from './decide.js'
 import { abort } from './key-errors.js'
 import { checkMutations, keepValue, lockTypes, supersededIn } from './prewrite.js'
-import { requiresAbsence } from './prewrite-key.js'
-import type { Free } from './prewrite-key.js'
+import { requiresAbsence, type Free } from './prewrite-key.js'
 
 /** The `txnSize` of flushed locks. The final size is unknown, and the maximum makes clients resolve the locks region by region. */
 const unknownTxnSize = 0xffff_ffff_ffff_ffffn
@@ -47,7 +43,9 @@ export const flush: Action<Guardable<FlushRequest>, Ts | undefined> = {
     const superseded = supersededIn(request.mutations)
     let floorTs = earlierFloorTs(checked.value)
     for (let at = 0; at < keys.length; at++) {
-      const [found, mutation, view] = [checked.value[at]!, request.mutations[at]!, keys[at]!]
+      const found = checked.value[at]!
+      const mutation = request.mutations[at]!
+      const view = keys[at]!
       if (found.kind === 'done' || mutation.op === 'CheckNotExists' || superseded?.has(at) === true) continue
       let lock = flushedLock(request, mutation, view, found, changes)
       if (request.isGuarded === true) {

@@ -4,8 +4,7 @@ import { tsNext } from '../../common/keys/ts-codec.js'
 import type { KeyView } from '../../mvcc/key-view.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import { newWrite, shortValueBytesMax, WriteType } from '../../mvcc/write.js'
-import { readVersions } from './decide.js'
-import type { Action } from './decide.js'
+import { readVersions, type Action } from './decide.js'
 import { abort, writeConflict } from './key-errors.js'
 
 export interface IngestRequest {

@@ -2,8 +2,7 @@ import { ok } from '../../common/result.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { PessimisticRollbackRequest } from '../../mvcc/commands.js'
 import { LockType } from '../../mvcc/lock.js'
-import { readLock } from './decide.js'
-import type { Action } from './decide.js'
+import { readLock, type Action } from './decide.js'
 
 /** Releases pessimistic locks that a statement no longer needs. It writes no record, because the transaction continues. */
 export const pessimisticRollback: Action<PessimisticRollbackRequest, undefined> = {

@@ -2,10 +2,8 @@ import type { KeyError } from '../../common/keys/key-error.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Mutation, PrewriteTxn } from '../../mvcc/commands.js'
 import type { KeyView } from '../../mvcc/key-view.js'
-import { unknownChange } from '../../mvcc/last-change.js'
-import type { LastChange } from '../../mvcc/last-change.js'
-import { lockInfo, LockType } from '../../mvcc/lock.js'
-import type { Lock } from '../../mvcc/lock.js'
+import { unknownChange, type LastChange } from '../../mvcc/last-change.js'
+import { lockInfo, LockType, type Lock } from '../../mvcc/lock.js'
 import { abort, writeConflict } from './key-errors.js'
 
 /**

@@ -8,8 +8,7 @@ import { LockType } from '../../mvcc/lock.js'
 import type { Changes } from './changes.js'
 import { rollbackKey } from './cleanup.js'
 import { commitKeys } from './commit.js'
-import { readLock, readVersions } from './decide.js'
-import type { Action } from './decide.js'
+import { readLock, readVersions, type Action } from './decide.js'
 
 /** A lock whose transaction's outcome is known. */
 export interface ResolvedLock {

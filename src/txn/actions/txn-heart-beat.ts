@@ -3,8 +3,7 @@ import { err, ok } from '../../common/result.js'
 import { laterTs } from '../../common/keys/ts-codec.js'
 import type { TxnHeartBeatRequest } from '../../mvcc/commands.js'
 import { lockInfo, longerTtl } from '../../mvcc/lock.js'
-import { readLock } from './decide.js'
-import type { Action } from './decide.js'
+import { readLock, type Action } from './decide.js'
 
 /** Extends the TTL of a live transaction's primary lock. */
 export const txnHeartBeat: Action<TxnHeartBeatRequest, LockInfo> = {

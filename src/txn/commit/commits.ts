@@ -1,15 +1,13 @@
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { Stage } from '../../common/metrics/request-trace.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { RegionStore } from '../../store/api.js'
 import { commit, commitAll } from '../actions/commit.js'
 import type { Outcome } from '../actions/decide.js'
 import type { Scheduler } from '../scheduler.js'
 import { CommitRetries } from './commit-retries.js'
-import { DelayedCommits } from './delayed-commits.js'
-import type { Commit } from './delayed-commits.js'
+import { DelayedCommits, type Commit } from './delayed-commits.js'
 import { Prewritten } from './prewritten.js'
 
 export interface CommitPorts {

@@ -2,8 +2,7 @@ import { InFlightMap } from '../../common/flow/in-flight.js'
 import { equalBytes, hashBytes } from '../../common/encoding/bytes.js'
 import type { Ts } from '../../common/ids.js'
 import { laterTs, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
-import { knob, knobValue } from '../../common/knobs.js'
-import type { Knobs } from '../../common/knobs.js'
+import { knob, knobValue, type Knobs } from '../../common/knobs.js'
 import type { CommitRequest, PrewriteRequest } from '../../mvcc/commands.js'
 
 /** The most transactions tracked. Beyond it all are forgotten, which is safe: their commits just run without a delay. */

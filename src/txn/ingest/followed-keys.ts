@@ -1,9 +1,8 @@
 /** Compares the keys of an ingest with the ranges of running streams. All functions are pure. */
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { RequestError } from '../../common/errors.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { type KeyRange, afterKey } from '../../common/keys/key-range.js'
 import { sharedBytes } from '../../meta/files/ingest-history.js'
-import { afterKey } from '../../common/keys/key-range.js'
 import { RangeIndex } from '../../mvcc/range-index.js'
 
 /** The range of a running stream. It may have passed the commit timestamp of an ingest, and would then never see the rows. */

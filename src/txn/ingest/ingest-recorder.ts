@@ -3,29 +3,28 @@ import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Term, Ts } from '../../common/ids.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
-import { rangeOfKeys, singleKey } from '../../common/keys/request-range.js'
-import type { RequestRange } from '../../common/keys/request-range.js'
-import { encodeIngestNote, isOpen, recoveryTs } from '../../meta/files/ingest-history.js'
-import type { IngestBounds, IngestNote } from '../../meta/files/ingest-history.js'
-import { afterKey, overlaps } from '../../common/keys/key-range.js'
+import { type KeyRange, afterKey, overlaps } from '../../common/keys/key-range.js'
+import { rangeOfKeys, singleKey, type RequestRange } from '../../common/keys/request-range.js'
+import {
+  encodeIngestNote,
+  isOpen,
+  recoveryTs,
+  type IngestBounds,
+  type IngestNote,
+} from '../../meta/files/ingest-history.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
-import { regionContains } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { regionContains, type Region } from '../../common/cluster/region.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import type { Change } from '../../mvcc/changes.js'
-import { ApplyOp, beforeBulkWrite } from '../../store/api.js'
-import type { RegionObserver, RegionStore } from '../../store/api.js'
+import { ApplyOp, beforeBulkWrite, type RegionObserver, type RegionStore } from '../../store/api.js'
 import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import { contextOf } from '../stream/followed-regions.js'
 import { justStarted } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
-import { rangeFinder, refusals, WidestGaps, without } from './followed-keys.js'
-import type { FollowedRange } from './followed-keys.js'
+import { rangeFinder, refusals, WidestGaps, without, type FollowedRange } from './followed-keys.js'
 import { IngestRound } from './ingest-round.js'
 
 /** An ingest of committed versions into one region. Exactly one of its functions is called. */
@@ -191,7 +190,8 @@ export class IngestRecorder implements RegionObserver {
   ): void {
     if (hasKey === undefined) return done(ok([]))
     const { start, last = start } = range
-    const [span, known] = [{ start, end: afterKey(last) }, new Set(avoided.map(nameOf))]
+    const span = { start, end: afterKey(last) }
+    const known = new Set(avoided.map(nameOf))
     const within = (ranges: readonly KeyRange[], by: FollowedRange['by']): FollowedRange[] =>
       ranges
         .filter(one => overlaps(span, one) && !known.has(nameOf(one)))

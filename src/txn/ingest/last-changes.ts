@@ -6,18 +6,15 @@ import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
 import { afterKey } from '../../common/keys/key-range.js'
-import { err } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, type Result } from '../../common/result.js'
 import { readTs, tsBytes } from '../../common/keys/ts-codec.js'
-import { Cf } from '../../engine/api.js'
-import type { EngineReader, Row, ScanPage } from '../../engine/api.js'
+import { Cf, type EngineReader, type Row, type ScanPage } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { afterVersions, engineKeyOfVersion } from '../../mvcc/keys.js'
 import { unknownChange } from '../../mvcc/last-change.js'
 import { decodeLock, encodeLock } from '../../mvcc/lock.js'
 import { decodeWrite, encodeWrite, lastChangeAt } from '../../mvcc/write.js'
-import { readFailure, readLater } from '../../store/api.js'
-import type { RegionView } from '../../store/api.js'
+import { readFailure, readLater, type RegionView } from '../../store/api.js'
 
 /** The puts that erase the pointers of locks, or of the commit records above `oldestTs`. @throws BadRecordError */
 export function withoutPointers(cf: Cf, rows: readonly Row[], oldestTs: Ts): Uint8Array {
@@ -56,7 +53,9 @@ const hotPagesMax = 128
 export function erasePointers(erasure: Erasure, cf: Cf, done: () => void): void {
   const { view, reader, keys, oldestTs, write, fail } = erasure
   const end = afterVersions(keys.at(-1)!)
-  let [next, start, hotPages] = [0, keys[0]!, 0]
+  let next = 0
+  let start = keys[0]!
+  let hotPages = 0
   let rowsMax: number = pageLimits.rowsMin
   /** Moves `start` behind a page. @returns false if no key is left */
   const advance = ({ rows, more, resume }: ScanPage): boolean => {

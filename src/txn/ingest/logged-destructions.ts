@@ -12,15 +12,18 @@ import { endWithin } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
 import { compareBytes, emptyBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { type KeyRange, afterKey, intersection, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
 import { singleKey } from '../../common/keys/request-range.js'
-import { destructionsAfter, ingestsIn, isDestruction, mayAddDestruction } from '../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../meta/files/ingest-history.js'
+import {
+  destructionsAfter,
+  ingestsIn,
+  isDestruction,
+  mayAddDestruction,
+  type IngestHistory,
+} from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
-import { afterKey, intersection, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { hasData } from '../../mvcc/lock-index.js'
 import type { RecordSource } from '../../mvcc/source.js'

@@ -3,13 +3,11 @@ import type { Region } from '../../common/cluster/region.js'
 import type { Env } from '../../common/env.js'
 import { singleKey } from '../../common/keys/request-range.js'
 import { encodeIngestNote } from '../../meta/files/ingest-history.js'
-import { peerId } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { peerId, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import { ApplyOp } from '../../store/api.js'
-import type { RegionObserver, StoreApi } from '../../store/api.js'
+import { ApplyOp, type RegionObserver, type StoreApi } from '../../store/api.js'
 
 export interface PausedRegionsPorts {
   readonly env: Env

@@ -3,10 +3,8 @@ import { compareBytes, emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { PackedRows, Row } from '../../common/encoding/rows.js'
 import type { RequestError } from '../../common/errors.js'
 import type { RequestRange } from '../../common/keys/request-range.js'
-import { encodeIngestNote } from '../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../meta/files/ingest-history.js'
-import { mayHide } from '../../meta/files/replayed-deletes.js'
-import type { ReplayedDeletes } from '../../meta/files/replayed-deletes.js'
+import { encodeIngestNote, type IngestHistory } from '../../meta/files/ingest-history.js'
+import { mayHide, type ReplayedDeletes } from '../../meta/files/replayed-deletes.js'
 import { isCommitKind, replayHeadBytes, ReplayKind, replayRowsMax } from '../../meta/files/replayed-rows.js'
 import type { Ts } from '../../common/ids.js'
 import { isTxnValueKey } from '../../common/keys/row-kinds.js'
@@ -68,7 +66,10 @@ export function checkReplayed(packed: PackedRows): Replayed | RequestError {
   if (packed.length > replayRowsMax)
     return { kind: 'LimitExceeded', limit: 'batchKeysMax', actual: packed.length, max: replayRowsMax }
   const rows = packed.unpack()
-  let [smallest, largest, oldestTs, newestTs] = [rows[0]!.key, rows[0]!.key, tsMax, tsZero]
+  let smallest = rows[0]!.key
+  let largest = rows[0]!.key
+  let oldestTs = tsMax
+  let newestTs = tsZero
   for (const row of rows) {
     const mistake = mistakeOf(row)
     if (mistake !== undefined) return invalid(row, mistake)

@@ -1,6 +1,5 @@
 import QuickLRU from 'quick-lru'
-import { endWithin } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { endWithin, type Region } from '../../common/cluster/region.js'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
@@ -11,10 +10,8 @@ import { err, ok } from '../../common/result.js'
 import { Cf } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 import { encodeIngestNote } from '../../meta/files/ingest-history.js'
-import { hasRoomForSeal, isSealed, sealHoldMsMax, sealSilenceMsMax } from '../../meta/files/range-seals.js'
-import type { Seal } from '../../meta/files/range-seals.js'
-import { ApplyOp } from '../../store/api.js'
-import type { RegionObserver, RegionStore, RegionView } from '../../store/api.js'
+import { hasRoomForSeal, isSealed, sealHoldMsMax, sealSilenceMsMax, type Seal } from '../../meta/files/range-seals.js'
+import { ApplyOp, type RegionObserver, type RegionStore, type RegionView } from '../../store/api.js'
 import type { Requests, RpcResult } from '../../wire/messages.js'
 import { checkBounds } from '../limits.js'
 import { notSealed } from '../range-deletes.js'
@@ -163,7 +160,8 @@ export class SealedRanges implements RegionObserver {
       lifts.push({ ...seal, holdMs: 0 })
     }
     if (lifts.length === 0) return
-    const [context, place] = [contextOf(led, timeoutMs), singleKey(led.region.startKey)]
+    const context = contextOf(led, timeoutMs)
+    const place = singleKey(led.region.startKey)
     store.write(context, place, recordsOf(lifts), () => {}, { mayUseReserve: true })
   }
 }

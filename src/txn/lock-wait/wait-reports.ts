@@ -1,13 +1,10 @@
 import type { Env, Timer } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
-import { storeId } from '../../common/ids.js'
-import type { RegionId, StoreId } from '../../common/ids.js'
+import { storeId, type RegionId, type StoreId } from '../../common/ids.js'
 import type { WaitForEntry } from '../../common/keys/key-error.js'
 import type { Result } from '../../common/result.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
-import { attemptOf } from '../../transport/api.js'
-import type { RpcChannel } from '../../transport/api.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
+import { attemptOf, type RpcChannel } from '../../transport/api.js'
 import type { Requests, Responses } from '../../wire/messages.js'
 
 const knobs = {
@@ -131,7 +128,8 @@ export class WaitReports {
   #sendReport(say: Say): void {
     if (say !== this.#lastDetector) this.#startOver()
     this.#lastDetector = say
-    const [isAll, ended] = [this.#isAll, this.#ended.splice(0, this.#limits.waitsPerReport)]
+    const isAll = this.#isAll
+    const ended = this.#ended.splice(0, this.#limits.waitsPerReport)
     // New waits follow all ends, because the detector would see a cycle through a wait that is already over.
     const beganMax = this.#ended.length === 0 ? this.#limits.waitsPerReport : 0
     const reports = this.#began.splice(0, beganMax).filter(report => this.#open.has(report))

@@ -1,11 +1,9 @@
 import type { ServerError } from '../../common/errors.js'
 import type { Ts } from '../../common/ids.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import type { ObtainedTimestamps } from '../obtained-timestamps.js'
-import { nothingRead } from './txn-reads.js'
-import type { TxnReads } from './txn-reads.js'
+import { nothingRead, type TxnReads } from './txn-reads.js'
 
 type Respond<N extends RpcName> = (result: RpcResult<N>) => void
 type Done<Value> = (result: Result<Value, ServerError>) => void

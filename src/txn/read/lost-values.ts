@@ -3,8 +3,7 @@ import { Cf } from '../../engine/api.js'
 import type { Change } from '../../mvcc/changes.js'
 import { versionKey } from '../../mvcc/keys.js'
 import { missingValue } from '../../mvcc/reader.js'
-import { readFailure } from '../../store/api.js'
-import type { RegionView } from '../../store/api.js'
+import { readFailure, type RegionView } from '../../store/api.js'
 import { readValues } from '../records.js'
 
 const pageBytes = 1 << 20

@@ -5,30 +5,30 @@ import type { KeyError } from '../../common/keys/key-error.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { limits } from '../../common/flow/limits.js'
 import { encodeBytes } from '../../common/encoding/memcomparable.js'
-import { endWithin } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
-import { rangeBetween, singleKey, wholeRegion } from '../../common/keys/request-range.js'
-import type { RequestRange } from '../../common/keys/request-range.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { endWithin, type Region } from '../../common/cluster/region.js'
+import { rangeBetween, singleKey, wholeRegion, type RequestRange } from '../../common/keys/request-range.js'
+import { err, ok, type Result } from '../../common/result.js'
 import { PackedRows } from '../../common/encoding/rows.js'
 import { laterTs, tsMax, tsZero } from '../../common/keys/ts-codec.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { Knobs, KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type Knobs, type KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
 import type { IngestHistory } from '../../meta/files/ingest-history.js'
 import type { ConcurrencyManager } from '../../mvcc/concurrency-manager.js'
 import { flushedKeys, readFlushed } from '../../mvcc/flushed.js'
 import { afterVersions, versionKey } from '../../mvcc/keys.js'
-import { lockScanKnobs, scanLocks, withUnwritten } from '../../mvcc/lock-scan.js'
-import type { FoundLock, LockPage, LockScan } from '../../mvcc/lock-scan.js'
+import {
+  lockScanKnobs,
+  scanLocks,
+  withUnwritten,
+  type FoundLock,
+  type LockPage,
+  type LockScan,
+} from '../../mvcc/lock-scan.js'
 import { encodeLock, lockInfo } from '../../mvcc/lock.js'
 import { packedRows } from '../../mvcc/packed-read.js'
-import { getRead } from '../../mvcc/read.js'
-import type { ReadAt, ScanRead } from '../../mvcc/read.js'
+import { getRead, type ReadAt, type ScanRead } from '../../mvcc/read.js'
 import { Reader } from '../../mvcc/visibility.js'
-import { confirmedRead } from '../../store/api.js'
-import type { ReadTimes, RegionStore, RegionView } from '../../store/api.js'
+import { confirmedRead, type ReadTimes, type RegionStore, type RegionView } from '../../store/api.js'
 import type { RequestContext, Requests, RpcName, RpcResult } from '../../wire/messages.js'
 import { isAhead } from '../actions/key-errors.js'
 import type { RangeRead, RangeReadOutcomes } from '../api.js'
@@ -316,7 +316,8 @@ export class TxnReads {
         viewed.value,
         true,
         source => {
-          const [writes, values] = [source.scan({ cf: Cf.Write, ...range }), source.scan({ cf: Cf.Default, ...range })]
+          const writes = source.scan({ cf: Cf.Write, ...range })
+          const values = source.scan({ cf: Cf.Default, ...range })
           const lock = source.get(Cf.Lock, engineKey) ?? (unwritten && encodeLock(unwritten.lock))
           return { lock, writes: writes.packed, values: values.packed, more: writes.more || values.more }
         },

@@ -1,7 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import type { KeyError } from '../../common/keys/key-error.js'
-import { ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { ok, type Result } from '../../common/result.js'
 import type { RpcName, RpcResult } from '../../wire/messages.js'
 import type { Outcome } from '../actions/decide.js'
 

@@ -1,7 +1,6 @@
 import type { Env } from '../../common/env.js'
 import type { RegionId, StoreId, Ts } from '../../common/ids.js'
-import { haveMajority, peerOnStore } from '../../common/cluster/region.js'
-import type { PeerRef, Region } from '../../common/cluster/region.js'
+import { haveMajority, peerOnStore, type PeerRef, type Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValue } from '../../common/knobs.js'
 import { sampleOf } from '../../mvcc/lock-index.js'

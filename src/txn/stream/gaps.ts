@@ -1,7 +1,6 @@
 /** Checks a subscription's position against GC, the last upgrade and the region's ingest history. All functions are pure. */
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { ingestsIn, isOpen } from '../../meta/files/ingest-history.js'
-import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
+import { ingestsIn, isOpen, type IngestedRange, type IngestHistory } from '../../meta/files/ingest-history.js'
 import type { Ts } from '../../common/ids.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { StreamError } from './api.js'

@@ -3,12 +3,9 @@
  * log backup and exports share these checks. All functions are pure.
  */
 import type { KeyRange } from '../../common/keys/key-range.js'
-import { gapAt } from '../../meta/tso-gaps.js'
-import type { Rewinds, TsoGap } from '../../meta/tso-gaps.js'
-import { ingestsIn, isRecovery } from '../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../meta/files/ingest-history.js'
-import { composeTs, physicalOf } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { gapAt, type Rewinds, type TsoGap } from '../../meta/tso-gaps.js'
+import { ingestsIn, isRecovery, type IngestHistory } from '../../meta/files/ingest-history.js'
+import { composeTs, physicalOf, type Ts } from '../../common/ids.js'
 import { tsNext, tsPrevious } from '../../common/keys/ts-codec.js'
 import { firstHistory } from '../../meta/histories.js'
 import type { StreamError } from './api.js'

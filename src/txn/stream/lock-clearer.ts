@@ -1,14 +1,12 @@
 import type { Ts } from '../../common/ids.js'
 import { tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { tenantLimits } from '../../common/tenant.js'
-import { raiseBound, sampleOf } from '../../mvcc/lock-index.js'
-import type { OpenTxn } from '../../mvcc/lock-index.js'
+import { raiseBound, sampleOf, type OpenTxn } from '../../mvcc/lock-index.js'
 import { lockInfo } from '../../mvcc/lock.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import type { FloorRaiser } from './floor-raiser.js'
 import type { LeaderCalls } from '../leader-calls.js'
-import { hasExpired, TxnChecks } from './txn-checks.js'
-import type { Status, TxnCheck } from './txn-checks.js'
+import { hasExpired, TxnChecks, type Status, type TxnCheck } from './txn-checks.js'
 
 /** The transactions that are checked at once, and that wait for it. */
 const runningMax = 32

@@ -1,8 +1,7 @@
 import { failed, reportException } from '../../common/containment.js'
 import type { Env } from '../../common/env.js'
 import type { Ts } from '../../common/ids.js'
-import { knob } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, type KnobValues } from '../../common/knobs.js'
 import type { ChangeConsumer, ChangeSession, ConsumerKind, StreamError, SubscribeRequest, Subscription } from './api.js'
 import type { Owner, RegionSubscription } from './subscription.js'
 

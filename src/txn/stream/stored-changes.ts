@@ -2,8 +2,13 @@
 import type { ServerError } from '../../common/errors.js'
 import type { Result } from '../../common/result.js'
 import type { Change } from '../../mvcc/changes.js'
-import { packedNewer, packedValues } from '../../mvcc/packed-changes.js'
-import type { ChangeValues, NewerPage, NewerScan } from '../../mvcc/packed-changes.js'
+import {
+  packedNewer,
+  packedValues,
+  type ChangeValues,
+  type NewerPage,
+  type NewerScan,
+} from '../../mvcc/packed-changes.js'
 import type { RegionView } from '../../store/api.js'
 import { readPacked, readRecords } from '../records.js'
 

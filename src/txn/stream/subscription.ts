@@ -3,14 +3,17 @@ import { decodeBytes } from '../../common/encoding/memcomparable.js'
 import type { Env } from '../../common/env.js'
 import type { ServerError } from '../../common/errors.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
-import { isDestruction, isOpen, lastIngestTs } from '../../meta/files/ingest-history.js'
-import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
+import {
+  isDestruction,
+  isOpen,
+  lastIngestTs,
+  type IngestedRange,
+  type IngestHistory,
+} from '../../meta/files/ingest-history.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import { laterTs, tsZero } from '../../common/keys/ts-codec.js'
-import { knob } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
-import { err } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { knob, type KnobValues } from '../../common/knobs.js'
+import { err, type Result } from '../../common/result.js'
 import type { Change } from '../../mvcc/changes.js'
 import type { ChangeValues, NewerPage } from '../../mvcc/packed-changes.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
@@ -20,8 +23,7 @@ import { contextOf } from './followed-regions.js'
 import { bulkWritesAfter, ingestGap, safePointGap } from './gaps.js'
 import { isFromClock, recoveryGap } from './history-breaks.js'
 import { IngestSearch } from './ingest-search.js'
-import { pageCostBytes } from './scan-queue.js'
-import type { PageReader, ScanQueue } from './scan-queue.js'
+import { pageCostBytes, type PageReader, type ScanQueue } from './scan-queue.js'
 import { readChangeValues, readNewer } from './stored-changes.js'
 import type { SubscribedRegion, Subscriber } from './subscribed-region.js'
 

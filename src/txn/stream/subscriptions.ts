@@ -1,13 +1,10 @@
 import type { BackgroundBudget } from '../../common/flow/background-budget.js'
-import { endWithin } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { endWithin, type Region } from '../../common/cluster/region.js'
 import { compareBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { type KeyRange, afterKey, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
-import { composeTs, peerId, physicalOf, tsLogicalBits } from '../../common/ids.js'
-import type { RegionId, Ts } from '../../common/ids.js'
-import { afterKey, isBeforeEnd, overlaps } from '../../common/keys/key-range.js'
+import { composeTs, peerId, physicalOf, tsLogicalBits, type RegionId, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValue, knobValues } from '../../common/knobs.js'
 import type { Change } from '../../mvcc/changes.js'
@@ -16,31 +13,27 @@ import type { RequestContext } from '../../wire/messages.js'
 import type { LedRegion } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import type { SafeTsRounds } from '../resolved-ts/safe-ts-rounds.js'
-import { defaultStreamSettings } from './api.js'
-import type {
-  ChangeConsumer,
-  ChangeSession,
-  ChangeStream,
-  ConsumerKind,
-  StreamError,
-  StreamSettings,
-  SubscribeRequest,
-  SubscriptionInfo,
+import {
+  defaultStreamSettings,
+  type ChangeConsumer,
+  type ChangeSession,
+  type ChangeStream,
+  type ConsumerKind,
+  type StreamError,
+  type StreamSettings,
+  type SubscribeRequest,
+  type SubscriptionInfo,
 } from './api.js'
 import { FloorRaiser } from './floor-raiser.js'
-import { contextOf } from './followed-regions.js'
-import type { FollowedRegions, FollowPorts } from './followed-regions.js'
+import { contextOf, type FollowedRegions, type FollowPorts } from './followed-regions.js'
 import { lateCommitGap, upgradeGap } from './gaps.js'
-import { isFromClock, justStarted, knownRewindGap, restoreGap, rewindGap } from './history-breaks.js'
-import type { KnownRewinds } from './history-breaks.js'
+import { isFromClock, justStarted, knownRewindGap, restoreGap, rewindGap, type KnownRewinds } from './history-breaks.js'
 import type { LeaderCalls } from '../leader-calls.js'
 import { LockClearer } from './lock-clearer.js'
 import { ScanQueue } from './scan-queue.js'
-import { Session, sessionKnobs } from './session.js'
-import type { SessionHost } from './session.js'
+import { Session, sessionKnobs, type SessionHost } from './session.js'
 import { CommitPace, SubscribedRegion } from './subscribed-region.js'
-import { RegionSubscription, subscriptionKnobs } from './subscription.js'
-import type { Owner, StreamParts } from './subscription.js'
+import { RegionSubscription, subscriptionKnobs, type Owner, type StreamParts } from './subscription.js'
 
 const subscriptionsMax = 200_000
 /**
@@ -183,7 +176,8 @@ export class Subscriptions implements ChangeStream, RegionObserver {
     }
     const { region } = led
     const { scansMax } = this.#settings
-    const [rewinds, historySinceMs] = [this.#ports.rewinds(), this.#ports.historySinceMs()]
+    const rewinds = this.#ports.rewinds()
+    const historySinceMs = this.#ports.historySinceMs()
     if (rewinds === undefined || historySinceMs === undefined) return { kind: 'busy', reason: justStarted }
     const { checkpointTs } = request
     const gap =

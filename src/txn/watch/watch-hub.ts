@@ -3,16 +3,13 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId, Ts } from '../../common/ids.js'
 import type { KeyRange } from '../../common/keys/key-range.js'
 import { singleKey, wholeRegion } from '../../common/keys/request-range.js'
-import { ingestsIn, lastIngestTs } from '../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../meta/files/ingest-history.js'
+import { ingestsIn, lastIngestTs, type IngestHistory } from '../../meta/files/ingest-history.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
-import { endWithin } from '../../common/cluster/region.js'
-import type { Region } from '../../common/cluster/region.js'
+import { endWithin, type Region } from '../../common/cluster/region.js'
 import { err, ok } from '../../common/result.js'
 import { laterTs, tsMax, tsPrevious, tsZero } from '../../common/keys/ts-codec.js'
 import { knob, knobValue } from '../../common/knobs.js'
-import { afterAll, ChangeLog, firstPart } from '../../mvcc/changes.js'
-import type { Part } from '../../mvcc/changes.js'
+import { afterAll, ChangeLog, firstPart, type Part } from '../../mvcc/changes.js'
 import { raiseBound, sampleOf } from '../../mvcc/lock-index.js'
 import { lockInfo } from '../../mvcc/lock.js'
 import type { RegionObserver, RegionStore } from '../../store/api.js'
@@ -21,17 +18,13 @@ import { checkBounds } from '../limits.js'
 import type { LedRegion, ResolvedTs } from '../resolved-ts/resolved-ts.js'
 import type { SafeTs } from '../resolved-ts/safe-ts.js'
 import { defaultStreamSettings } from '../stream/api.js'
-import { contextOf } from '../stream/followed-regions.js'
-import type { FollowedRegions, RegionReader } from '../stream/followed-regions.js'
-import type { KnownRewinds } from '../stream/history-breaks.js'
-import { IngestSearch } from '../stream/ingest-search.js'
-import type { SearchPorts, SearchRequest } from '../stream/ingest-search.js'
+import { contextOf, type FollowedRegions, type RegionReader } from '../stream/followed-regions.js'
+import { type KnownRewinds, knownRewindGap } from '../stream/history-breaks.js'
+import { IngestSearch, type SearchPorts, type SearchRequest } from '../stream/ingest-search.js'
 import { ScanQueue } from '../stream/scan-queue.js'
-import { knownRewindGap } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
 import { RecentRanges } from './recent-ranges.js'
-import { watchResponse, WatchResponses } from './watch-responses.js'
-import type { RespondToWatch, WatchResponse } from './watch-responses.js'
+import { watchResponse, WatchResponses, type RespondToWatch, type WatchResponse } from './watch-responses.js'
 import {
   destructionRefusal,
   floorRefusal,
@@ -41,11 +34,10 @@ import {
   positionOf,
   suspectsOf,
   wireCursorOf,
+  type Position,
 } from './watch-ingests.js'
-import type { Position } from './watch-ingests.js'
 import { watchMemory } from './watch-memory.js'
-import { WatchPolls } from './watch-polls.js'
-import type { Poll } from './watch-polls.js'
+import { WatchPolls, type Poll } from './watch-polls.js'
 
 /** The size limit of one region's change log. */
 const logBytes = knob('txn.watch.log-bytes', { usual: 8 << 20, least: 0 })
@@ -429,7 +421,8 @@ export class WatchHub implements RegionObserver {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    let [watchers, bytes] = [0, this.#responses.backlogs.bytes]
+    let watchers = 0
+    let bytes = this.#responses.backlogs.bytes
     for (const { polls, log } of this.#regions.values()) {
       watchers += polls.size
       bytes += log.bytes

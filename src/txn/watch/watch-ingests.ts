@@ -1,17 +1,19 @@
 /** Checks a watch's cursor against the region's ingest history. All functions are pure. */
-import { overlaps } from '../../common/keys/key-range.js'
-import type { KeyRange } from '../../common/keys/key-range.js'
+import { overlaps, type KeyRange } from '../../common/keys/key-range.js'
 import type { Rewinds } from '../../meta/tso-gaps.js'
 import { concatBytes } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
-import { composeTs } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
-import { destructionsAfter, ingestsIn, isMissed } from '../../meta/files/ingest-history.js'
-import type { IngestedRange, IngestHistory } from '../../meta/files/ingest-history.js'
+import { composeTs, type Ts } from '../../common/ids.js'
+import {
+  destructionsAfter,
+  ingestsIn,
+  isMissed,
+  type IngestedRange,
+  type IngestHistory,
+} from '../../meta/files/ingest-history.js'
 import { laterTs, readTs, tsBytes, tsNext, tsPrevious, tsZero, writeTs } from '../../common/keys/ts-codec.js'
 import { firstHistory } from '../../meta/histories.js'
-import { afterAll, neededTs } from '../../mvcc/changes.js'
-import type { Cursor } from '../../mvcc/changes.js'
+import { afterAll, neededTs, type Cursor } from '../../mvcc/changes.js'
 import { justStarted, knownRewindGap, recoveryGap, restoreGap, rewindGap } from '../stream/history-breaks.js'
 import type { Timestamps } from '../timestamps.js'
 

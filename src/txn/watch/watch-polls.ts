@@ -1,8 +1,6 @@
 import type { Ts } from '../../common/ids.js'
-import { afterAll } from '../../mvcc/changes.js'
-import type { Change, Cursor } from '../../mvcc/changes.js'
-import { RangeIndex } from '../../mvcc/range-index.js'
-import type { RangeGroup } from '../../mvcc/range-index.js'
+import { afterAll, type Change, type Cursor } from '../../mvcc/changes.js'
+import { RangeIndex, type RangeGroup } from '../../mvcc/range-index.js'
 import type { RespondToWatch, Watched } from './watch-responses.js'
 
 /** A KvWatch request that waits for its response. */

@@ -1,25 +1,27 @@
 import type { Env } from '../../common/env.js'
 import { emptyBytes, textKey } from '../../common/encoding/bytes.js'
-import { PackedRows } from '../../common/encoding/rows.js'
-import type { Row } from '../../common/encoding/rows.js'
-import { composeTs, peerId } from '../../common/ids.js'
-import type { Ts } from '../../common/ids.js'
+import { PackedRows, type Row } from '../../common/encoding/rows.js'
+import { composeTs, peerId, type Ts } from '../../common/ids.js'
 import type { LockInfo } from '../../common/keys/key-error.js'
 import type { Epoch } from '../../common/cluster/region.js'
 import { wholeRegion } from '../../common/keys/request-range.js'
 import { gapAt } from '../../meta/tso-gaps.js'
-import { err, ok } from '../../common/result.js'
-import type { Result } from '../../common/result.js'
+import { err, ok, type Result } from '../../common/result.js'
 import type { ServerError } from '../../common/errors.js'
-import { knob, knobValues } from '../../common/knobs.js'
-import type { KnobValues } from '../../common/knobs.js'
+import { knob, knobValues, type KnobValues } from '../../common/knobs.js'
 import { Cf } from '../../engine/api.js'
-import { changeBytes, changeOf, neededTs, packChanges } from '../../mvcc/changes.js'
-import type { Change, Cursor, Part } from '../../mvcc/changes.js'
+import {
+  changeBytes,
+  changeOf,
+  neededTs,
+  packChanges,
+  type Change,
+  type Cursor,
+  type Part,
+} from '../../mvcc/changes.js'
 import { versionKey } from '../../mvcc/keys.js'
 import type { ChangeValues } from '../../mvcc/packed-changes.js'
-import { PastChanges } from '../../mvcc/past-changes.js'
-import type { Backlog } from '../../mvcc/past-changes.js'
+import { PastChanges, type Backlog } from '../../mvcc/past-changes.js'
 import type { RegionStore, RegionView } from '../../store/api.js'
 import type { Responses, RpcResult } from '../../wire/messages.js'
 import { checkLostValues } from '../read/lost-values.js'
@@ -289,7 +291,9 @@ export class WatchResponses {
         const { values } = found.value
         const changes: Change[] = []
         const lost: Change[] = []
-        let [taken, read, bytes] = [0, 0, 0]
+        let taken = 0
+        let read = 0
+        let bytes = 0
         for (const change of part.changes) {
           if (bytes >= this.limits.responseBytesMax || (isWanted(change) && read === values.length)) break
           taken++

@@ -1,15 +1,13 @@
 import { KarstError } from '../../client/errors.js'
 import { emptyBytes, equalBytes, fromUtf8, utf8 } from '../../common/encoding/bytes.js'
-import { peerId, regionId } from '../../common/ids.js'
-import type { RegionId } from '../../common/ids.js'
+import { peerId, regionId, type RegionId } from '../../common/ids.js'
 import type { PeerRef, Region } from '../../common/cluster/region.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import { wireKeyOfText } from '../../rawkv/codec.js'
 import type { PeerInfo, RequestContext } from '../../wire/messages.js'
 import { patienceMs } from '../waiting.js'
-import { CaseFailure, expect } from './api.js'
-import type { CaseCluster } from './api.js'
+import { CaseFailure, expect, type CaseCluster } from './api.js'
 
 export interface Replica extends PeerInfo {
   readonly store: string

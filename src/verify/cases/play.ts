@@ -2,13 +2,11 @@ import type { RegisterLine } from '../linearizability/operations.js'
 import { checkRegister } from '../linearizability/register.js'
 import { runRegister } from '../register-workload.js'
 import { classify } from '../waiting.js'
-import { expect } from './api.js'
-import type { CaseCluster } from './api.js'
+import { expect, type CaseCluster } from './api.js'
 import { CaseDriver } from './driver.js'
 import { playRounds } from './rounds.js'
 import { scripts } from './scripts.js'
-import { has, shortLogEntries, storeCount } from './table.js'
-import type { CaseName } from './table.js'
+import { has, shortLogEntries, storeCount, type CaseName } from './table.js'
 
 /** Runs one case on a newly started cluster. Rejects with CaseFailure. */
 export async function playCase(cluster: CaseCluster, name: CaseName): Promise<void> {

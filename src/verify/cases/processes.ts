@@ -4,11 +4,9 @@ import { seededRandom } from '../random.js'
 import type { Island } from '../relays.js'
 import type { Conclusion } from '../verdict.js'
 import { patienceMs, sleep, waitFor } from '../waiting.js'
-import { CaseFailure } from './api.js'
-import type { CaseCluster } from './api.js'
+import { CaseFailure, type CaseCluster } from './api.js'
 import { playCase } from './play.js'
-import { has, shortLogEntries, storeCount } from './table.js'
-import type { CaseName } from './table.js'
+import { has, shortLogEntries, storeCount, type CaseName } from './table.js'
 
 export function processesFor(name: CaseName): Partial<ProcessClusterOptions> {
   const settings = [

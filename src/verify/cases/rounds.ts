@@ -1,8 +1,7 @@
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { expect } from './api.js'
 import type { CaseDriver } from './driver.js'
-import { has } from './table.js'
-import type { CaseName } from './table.js'
+import { has, type CaseName } from './table.js'
 
 const rounds = 3
 const electionMs = 1_000
@@ -53,7 +52,8 @@ export class Sequence {
       this.driver.cluster.client.raw.scan(range).toArray(),
     )
     return rows.map(row => {
-      const [key, value] = [fromUtf8(row.key), fromUtf8(row.value).trimEnd()]
+      const key = fromUtf8(row.key)
+      const value = fromUtf8(row.value).trimEnd()
       expect(key === value, `${key} has the value of ${value}`)
       return key
     })

@@ -1,6 +1,5 @@
 import { expect } from './api.js'
-import { contextOf } from './driver.js'
-import type { CaseDriver } from './driver.js'
+import { contextOf, type CaseDriver } from './driver.js'
 import { Sequence } from './rounds.js'
 import type { CaseName } from './table.js'
 

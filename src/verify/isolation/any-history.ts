@@ -1,10 +1,8 @@
-import { HistoryError } from '../linearizability/operations.js'
-import type { HistoryOrder } from '../linearizability/operations.js'
+import { HistoryError, type HistoryOrder } from '../linearizability/operations.js'
 import { checkBank } from './bank.js'
 import { checkExactReads } from './exact-reads.js'
 import type { Finding, TxnLine } from './history.js'
-import { checkListAppend } from './list-append.js'
-import type { CheckedIsolation } from './list-append.js'
+import { checkListAppend, type CheckedIsolation } from './list-append.js'
 import { checkTimestamps } from './timestamps.js'
 
 /** @returns undefined if the history has no transactions @throws HistoryError */

@@ -1,7 +1,5 @@
-import { HistoryError } from '../linearizability/operations.js'
-import type { HistoryOrder } from '../linearizability/operations.js'
-import { callsOf } from './history.js'
-import type { Finding, TxnLine } from './history.js'
+import { HistoryError, type HistoryOrder } from '../linearizability/operations.js'
+import { callsOf, type Finding, type TxnLine } from './history.js'
 
 export interface BankRules {
   readonly accounts: readonly string[]

@@ -1,5 +1,4 @@
-import { HistoryError } from '../linearizability/operations.js'
-import type { HistoryOrder } from '../linearizability/operations.js'
+import { HistoryError, type HistoryOrder } from '../linearizability/operations.js'
 
 /** One line of a transaction history, from any recorder. */
 export interface TxnLine {

@@ -1,11 +1,7 @@
-import { HistoryError } from '../linearizability/operations.js'
-import type { HistoryOrder } from '../linearizability/operations.js'
-import { callsOf } from './history.js'
-import type { Call, Finding, TxnLine } from './history.js'
-import { versionsOf } from './list-versions.js'
-import type { ListUse, ListVersions } from './list-versions.js'
-import { OrderGraph } from './order-graph.js'
-import type { Cycle, Reason } from './order-graph.js'
+import { HistoryError, type HistoryOrder } from '../linearizability/operations.js'
+import { callsOf, type Call, type Finding, type TxnLine } from './history.js'
+import { versionsOf, type ListUse, type ListVersions } from './list-versions.js'
+import { OrderGraph, type Cycle, type Reason } from './order-graph.js'
 
 export interface IsolationVerdict {
   readonly findings: readonly Finding[]

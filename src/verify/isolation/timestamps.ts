@@ -1,6 +1,5 @@
 import type { HistoryOrder } from '../linearizability/operations.js'
-import { callsOf } from './history.js'
-import type { Finding, TxnLine } from './history.js'
+import { callsOf, type Finding, type TxnLine } from './history.js'
 
 const findingsMax = 20
 

@@ -35,7 +35,8 @@ export function checkWatch(
     findings.push({ kind, text: `${kind}: ${text}` })
   }
   for (let at = 1; at < received.length; at++) {
-    const [one, next] = [received[at - 1]!, received[at]!]
+    const one = received[at - 1]!
+    const next = received[at]!
     const isInOrder = one.commitTs < next.commitTs || (one.commitTs === next.commitTs && one.key < next.key)
     if (!isInOrder)
       report(textOf(one) === textOf(next) ? 'twice' : 'order', `${textOf(next)} was delivered after ${textOf(one)}`)

@@ -1,6 +1,5 @@
 import type { HistoryOrder } from '../linearizability/operations.js'
-import { callsOf } from './history.js'
-import type { TxnLine } from './history.js'
+import { callsOf, type TxnLine } from './history.js'
 
 interface Written {
   readonly own: string

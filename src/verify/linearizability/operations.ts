@@ -181,7 +181,8 @@ function addSingle(
 
 function addCas(key: string, argument: unknown, done: RegisterLine | undefined, push: Push): void {
   if (!Array.isArray(argument) || argument.length !== 2) throw new HistoryError('cas needs [expected, new]')
-  const [expected, fresh] = [valueOf(argument[0]), valueOf(argument[1])]
+  const expected = valueOf(argument[0])
+  const fresh = valueOf(argument[1])
   const name = `cas ${expected ?? 'absent'} → ${fresh ?? 'absent'}`
   const response = done?.value
   const isObject = typeof response === 'object' && response !== null

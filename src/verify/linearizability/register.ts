@@ -1,5 +1,10 @@
-import { operationsByKey } from './operations.js'
-import type { HistoryOrder, Operation, RegisterLine, RegisterValue } from './operations.js'
+import {
+  operationsByKey,
+  type HistoryOrder,
+  type Operation,
+  type RegisterLine,
+  type RegisterValue,
+} from './operations.js'
 import { searchOrder } from './search.js'
 
 export interface RegisterOptions {

@@ -33,7 +33,8 @@ export class LockResolver {
    */
   async resolve(lock: LockInfo, readTs: Ts): Promise<'pushed' | 'gone' | 'alive'> {
     const isPessimistic = lock.lockType === 'PessimisticLock'
-    let [rollbackIfNotExist, forceSyncCommit] = [false, false]
+    let rollbackIfNotExist = false
+    let forceSyncCommit = false
     for (;;) {
       const now = lock.lockTtl === 0n ? tsMax : await this.pd.tso(1)
       const status = await this.#one(textOfKey(lock.primaryLock), {

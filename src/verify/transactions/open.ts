@@ -5,8 +5,7 @@ import { openClientEnv } from '../../client/connect/client-env.js'
 import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
-import { protocolVersion } from '../../wire/messages.js'
-import type { Hello } from '../../wire/messages.js'
+import { protocolVersion, type Hello } from '../../wire/messages.js'
 import { TxnClient } from './txn-client.js'
 
 export const lockTtlMs = 3_000

@@ -1,7 +1,6 @@
 import { utf8 } from '../../common/encoding/bytes.js'
 import type { RegisterClient } from '../register-workload.js'
-import { commitModes, TxnFailed } from './api.js'
-import type { CheckedTxn, TxnSource } from './api.js'
+import { commitModes, TxnFailed, type CheckedTxn, type TxnSource } from './api.js'
 
 /** The outcome of the commit is unknown. */
 class TxnUnknown extends Error {

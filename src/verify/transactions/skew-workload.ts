@@ -1,8 +1,6 @@
 import type { Random } from '../../common/env.js'
-import { commitModes } from './api.js'
-import type { TxnSource } from './api.js'
-import { listOf, outcomeOf, run, some } from './workloads.js'
-import type { Micro, TxnHistory, Workload } from './workloads.js'
+import { commitModes, type TxnSource } from './api.js'
+import { listOf, outcomeOf, run, some, type Micro, type TxnHistory, type Workload } from './workloads.js'
 
 /** How the writers of a group use its keys. */
 const kinds = [

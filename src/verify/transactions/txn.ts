@@ -5,11 +5,9 @@ import type { KeyError, LockInfo } from '../../common/keys/key-error.js'
 import { laterTs, tsNext, tsZero } from '../../common/keys/ts-codec.js'
 import type { Mutation } from '../../mvcc/commands.js'
 import type { Requests } from '../../wire/messages.js'
-import { TxnFailed, TxnRuleBroken } from './api.js'
-import type { CheckedTxn, Fate, TxnOptions } from './api.js'
+import { TxnFailed, TxnRuleBroken, type CheckedTxn, type Fate, type TxnOptions } from './api.js'
 import { describeError } from './lock-resolver.js'
-import { certain, isTrouble, locksOf } from './txn-tools.js'
-import type { Since, TxnTools } from './txn-tools.js'
+import { certain, isTrouble, locksOf, type Since, type TxnTools } from './txn-tools.js'
 import { wireKeyOf } from './txn-keys.js'
 
 const failed = (reason: string): Fate => ({ kind: 'failed', reason })

@@ -1,6 +1,5 @@
 import type { Random } from '../../common/env.js'
-import { commitModes, TxnFailed } from './api.js'
-import type { CheckedTxn, Fate, TxnOptions, TxnSource } from './api.js'
+import { commitModes, TxnFailed, type CheckedTxn, type Fate, type TxnOptions, type TxnSource } from './api.js'
 
 /** Records the lines of a history. */
 export interface TxnHistory {

@@ -1,13 +1,10 @@
 import type { KarstClient } from '../../client/client.js'
 import type { PdClient } from '../../pd/api.js'
-import { openConnection } from '../../client/connect/connection.js'
-import type { Connection, ConnectionOptions } from '../../client/connect/connection.js'
+import { openConnection, type Connection, type ConnectionOptions } from '../../client/connect/connection.js'
 import { noLog } from '../../runtime/process/logging.js'
-import { ProcessCluster } from '../process-cluster.js'
-import type { NodeProcess, ProcessClusterOptions } from '../process-cluster.js'
+import { ProcessCluster, type NodeProcess, type ProcessClusterOptions } from '../process-cluster.js'
 import { patienceMs } from '../waiting.js'
-import { preferZoneA, threeZones, twoCitiesNetwork, untilLedFromZoneA } from './three-zones.js'
-import type { Zone } from './three-zones.js'
+import { preferZoneA, threeZones, twoCitiesNetwork, untilLedFromZoneA, type Zone } from './three-zones.js'
 import type { ZoneNetwork } from './zone-network.js'
 
 export interface ZoneClusterOptions

@@ -50,7 +50,9 @@ class Stream implements Sender {
   }
 
   take(bytesMax: number): Packet | undefined {
-    const [target, first, last] = [this.#target!, this.#waiting[0], this.#last]
+    const target = this.#target!
+    const first = this.#waiting[0]
+    const last = this.#last
     if ((first === undefined && last === undefined) || this.#windowBytes >= windowBytesMax || this.#isStalled())
       return undefined
     if (first === undefined) {

@@ -4,8 +4,7 @@ import { freePorts } from '../free-ports.js'
 import { RelayPorts } from '../relay-ports.js'
 import { SocketOwners } from './socket-owners.js'
 import { ZoneConnection } from './zone-connection.js'
-import { ZoneLink } from './zone-link.js'
-import type { LinkShape, LinkTime } from './zone-link.js'
+import { ZoneLink, type LinkShape, type LinkTime } from './zone-link.js'
 
 const realTime: LinkTime = {
   nowMs: () => performance.now(),

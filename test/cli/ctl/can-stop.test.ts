@@ -79,7 +79,8 @@ t.test('the rolling reboot of the manual keeps every write', async t => {
 
 for (const name of longOnly('a store or a member that has only just stopped'))
   t.test(name, async t => {
-    const [store, member] = [cluster.stores[0]!.statusAddress, cluster.pdStatusAddresses[0]!]
+    const store = cluster.stores[0]!.statusAddress
+    const member = cluster.pdStatusAddresses[0]!
     await untilYes(store)
     t.teardown(() => cluster.startStore(2))
     await cluster.killStore(2)

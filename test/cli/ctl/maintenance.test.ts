@@ -14,7 +14,8 @@ import { folder, karst, karstUntil } from '../kit.js'
 
 useSteadyClock()
 
-const [dir, capacity] = [folder(t), 2 ** 30]
+const dir = folder(t)
+const capacity = 2 ** 30
 const cluster = await startCluster({
   dataDir: join(dir, 'cluster'),
   storeConfig: { 'raftstore.capacity': '1G', 'storage.reserve-space': 0 },
@@ -103,7 +104,8 @@ t.test('ctl compact reclaims the space of deleted rows', async t => {
 t.test('ctl status fails while a follower that was restored from a disk snapshot stays behind', async t => {
   const { leader } = (await client.pd.getRegion(Uint8Array.of(0x72)))!
   const index = cluster.stores.findIndex(store => store.storeId !== leader!.storeId)
-  const [data, copy] = [join(dir, 'cluster', `store-${index + 1}`), join(dir, 'copy')]
+  const data = join(dir, 'cluster', `store-${index + 1}`)
+  const copy = join(dir, 'copy')
   // Taken while the store runs, since PD refuses a copy from before a restart. The store is idle, and shares this blocked event loop.
   cpSync(data, copy, { recursive: true })
   for (let at = 0; at < 5; at++) await client.raw.put('later', String(at))

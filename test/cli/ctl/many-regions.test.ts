@@ -1,8 +1,6 @@
 /** Commands and calls that meet more regions than fit into one string or response. */
-import t from 'tap'
-import type { Test } from 'tap'
-import { printChecks } from '../../../src/cli/ctl/ctl-check.js'
-import type { Checked } from '../../../src/cli/ctl/ctl-check.js'
+import t, { type Test } from 'tap'
+import { printChecks, type Checked } from '../../../src/cli/ctl/ctl-check.js'
 import { countRegions, regionPages } from '../../../src/cli/ctl/ctl-cluster.js'
 import { printRegionPages } from '../../../src/cli/ctl/ctl-region.js'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
@@ -24,7 +22,8 @@ function pdOf(regions: number): PdClient & { served: number } {
       pd.served += length
       return Array.from({ length }, (_, index) => {
         const at = first + index
-        const [startKey, endKey] = [keyOf(at), at + 1 === regions ? emptyBytes : keyOf(at + 1)]
+        const startKey = keyOf(at)
+        const endKey = at + 1 === regions ? emptyBytes : keyOf(at + 1)
         const region = { regionId: at + 1, startKey, endKey, epoch: { confVer: 1, version: 1 }, peers }
         return { region, leader: peers[at % 2] } as unknown as RegionRoute
       })
@@ -47,7 +46,8 @@ async function print(t: Test, regions: number, isJson: boolean, limit?: number):
 const textOf = (writes: [string, number][]): string => writes.map(([text]) => text).join('')
 
 t.test('ctl region prints each page before it fetches the next', async t => {
-  const [json, table] = [await print(t, 2_500, true), await print(t, 2_500, false, 2_001)]
+  const json = await print(t, 2_500, true)
+  const table = await print(t, 2_500, false, 2_001)
   t.same(
     json.map(([, served]) => served),
     [1_000, 2_000, 2_500, 2_500],
@@ -95,7 +95,8 @@ t.test("ctl store takes PD's totals, and counts the routes in one pass only if P
 })
 
 t.test('ctl region check prints its JSON while it checks', async t => {
-  let [checked, text] = [0, '']
+  let checked = 0
+  let text = ''
   const checkedAtWrite: number[] = []
   async function* all(): AsyncGenerator<Checked> {
     while (checked < 10_002) {
@@ -121,7 +122,8 @@ t.test('ctl region check prints its JSON while it checks', async t => {
   t.has(regions[6], { region: 7, index: 5, verdict: 'inconsistent' })
 })
 
-const [caller, clock] = [{} as Caller, { wallMs: (): number => 9_000 }]
+const caller = {} as Caller
+const clock = { wallMs: (): number => 9_000 }
 
 t.test("gRPC's GetStore requests one store, and not the schedulers' status", async t => {
   const requested: number[] = []

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { startCluster } from '../../../src/server/cluster.js'
 import { useSteadyClock } from '../../steady-clock.js'
-import { folder, karst } from '../kit.js'
-import type { Run } from '../kit.js'
+import { folder, karst, type Run } from '../kit.js'
 
 useSteadyClock()
 

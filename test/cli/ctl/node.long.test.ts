@@ -156,10 +156,8 @@ t.test('three nodes are listed, maintained and removed', async t => {
 })
 
 t.test("a node whose host runs PD's only member is not safe to stop", async t => {
-  const [ids, hosts] = [
-    ['a', 'b', 'c', 'd'],
-    [1, 2, 3, 4],
-  ]
+  const ids = ['a', 'b', 'c', 'd']
+  const hosts = [1, 2, 3, 4]
   const spread = await startCluster({
     dataDir: folder(t),
     stores: ids.length,

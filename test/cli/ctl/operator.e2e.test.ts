@@ -1,10 +1,8 @@
 /** What an operator types on a bad day: the cluster says what is wrong, and does not do what would lose data. */
 import t from 'tap'
-import { startCluster } from '../../../src/server/cluster.js'
-import type { ClusterStore } from '../../../src/server/cluster.js'
+import { startCluster, type ClusterStore } from '../../../src/server/cluster.js'
 import { useSteadyClock } from '../../steady-clock.js'
-import { karst, karstUntil } from '../kit.js'
-import type { Run } from '../kit.js'
+import { karst, karstUntil, type Run } from '../kit.js'
 
 useSteadyClock()
 

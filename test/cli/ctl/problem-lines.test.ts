@@ -2,8 +2,7 @@
 import t from 'tap'
 import type { RegionId } from '../../../src/common/ids.js'
 import { problemLines } from '../../../src/health/problem-lines.js'
-import { RegionCensus } from '../../../src/pd/core/regions/region-census.js'
-import type { RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
+import { RegionCensus, type RegionVerdict } from '../../../src/pd/core/regions/region-census.js'
 
 const healthy = { hasLeader: true, voters: 3, votersWanted: 3, violations: [], learners: 0, pendingStores: [] }
 const stopped = { kind: 'store-no-answer', subject: 3, text: 'store 3 does not respond at h3:20160' }

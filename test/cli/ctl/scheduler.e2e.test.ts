@@ -3,8 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { startCluster } from '../../../src/server/cluster.js'
 import { useSteadyClock } from '../../steady-clock.js'
-import { karst } from '../kit.js'
-import type { Run } from '../kit.js'
+import { karst, type Run } from '../kit.js'
 
 useSteadyClock()
 

@@ -2,8 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Health } from '../../gateway/health.js'
-import { folder, isRunning, karst, karstUntil, patientElections, serve } from '../kit.js'
-import type { Run, Service } from '../kit.js'
+import { folder, isRunning, karst, karstUntil, patientElections, serve, type Run, type Service } from '../kit.js'
 
 /** On a machine that does much else at the same time. */
 const patience = ['--timeout', '60s']
@@ -120,7 +119,8 @@ t.test('a playground of processes: write, kill -9 the leader, go on, restart, st
   })
   t.match(await json('ctl', 'store'), { stores: [{ state: 'up' }, { state: 'up' }, { state: 'up' }] })
   t.match(await json('ctl', 'member'), { members: [{ name: 'pd-1', isLeader: true }] })
-  const [one, two] = [await json('ctl', 'tso'), await json('ctl', 'tso')]
+  const one = await json('ctl', 'tso')
+  const two = await json('ctl', 'tso')
   t.ok(BigInt(String(two['ts'])) > BigInt(String(one['ts'])))
 
   const victim = ready.stores.find(store => store.storeId === to)!

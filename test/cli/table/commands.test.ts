@@ -7,8 +7,7 @@ import t from 'tap'
 import { bytes, double, integer, listTables, openTable, startCluster, text, txnKeys } from '../../../src/index.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { useSteadyClock } from '../../steady-clock.js'
-import { folder, karst, program } from '../kit.js'
-import type { Run } from '../kit.js'
+import { folder, karst, program, type Run } from '../kit.js'
 
 useSteadyClock()
 

@@ -5,13 +5,11 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import t from 'tap'
 import { BadRow } from '../../../src/cli/table/bad-row.js'
-import { fileRows } from '../../../src/cli/table/file-rows.js'
-import type { FileOptions } from '../../../src/cli/table/file-rows.js'
+import { fileRows, type FileOptions } from '../../../src/cli/table/file-rows.js'
 import type { Line } from '../../../src/cli/table/file-text.js'
 import { csvWriter, jsonLinesWriter } from '../../../src/cli/table/file-writers.js'
 import { csvRecords } from '../../../src/cli/table/records.js'
-import { Shape } from '../../../src/cli/table/shape.js'
-import type { Row } from '../../../src/cli/table/shape.js'
+import { Shape, type Row } from '../../../src/cli/table/shape.js'
 import { writeWhole } from '../../../src/cli/table/table-export.js'
 import { fc } from '../../fast-check.js'
 import { folder } from '../kit.js'
@@ -165,7 +163,8 @@ void t.test('a key of spaces, which PostgreSQL does not quote, is not dropped as
 
 void t.test('an export replaces a file only with --force, and only when it is complete', async t => {
   const scratch = folder(t)
-  const [target, link] = [join(scratch, 'target'), join(scratch, 'link')]
+  const target = join(scratch, 'target')
+  const link = join(scratch, 'link')
   async function* texts(halfWay?: () => void): AsyncGenerator<string> {
     yield 'a'
     halfWay?.()

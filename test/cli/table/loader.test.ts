@@ -1,11 +1,9 @@
 /** The transactions of `karst table import`, in virtual time. */
 import type { BadRow } from '../../../src/cli/table/bad-row.js'
 import { Loader } from '../../../src/cli/table/loader.js'
-import { Shape } from '../../../src/cli/table/shape.js'
-import type { AnyTable, Row } from '../../../src/cli/table/shape.js'
+import { Shape, type AnyTable, type Row } from '../../../src/cli/table/shape.js'
 import type { KarstClient } from '../../../src/client/client.js'
-import { openTable } from '../../../src/client/table/index.js'
-import type { TableDefinition } from '../../../src/client/table/index.js'
+import { openTable, type TableDefinition } from '../../../src/client/table/index.js'
 import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import { invalid, prefixOf } from '../../client/table/alter-kit.js'

@@ -1,7 +1,6 @@
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { count, openTable } from '../../../src/index.js'
-import type { Condition, Fields } from '../../../src/index.js'
+import { count, openTable, type Condition, type Fields } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { oneStore, orderOf, ordersDefinition, warnedClient } from './warned-client.js'
 

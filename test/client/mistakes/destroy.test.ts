@@ -1,7 +1,6 @@
 import t from 'tap'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
-import { integer, openTable, txnKeys } from '../../../src/index.js'
-import type { KarstClient } from '../../../src/index.js'
+import { integer, openTable, txnKeys, type KarstClient } from '../../../src/index.js'
 import { karst } from '../../cli/kit.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { Regions } from '../table/kit.js'

@@ -1,6 +1,5 @@
 /** Input that a call would ignore or misread. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { z } from 'zod'
 import { codecs, openTable, txnKeys } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -84,7 +83,9 @@ await t.test('a watch of an undefined key is refused', async t => {
 })
 
 await t.test('surplus arguments', async t => {
-  const [lock, election, txn] = [await client.lock('surplus'), client.election('surplus'), client.begin()]
+  const lock = await client.lock('surplus')
+  const election = client.election('surplus')
+  const txn = client.begin()
   const large = client.beginLarge()
   await refusesAll(
     t,

@@ -1,7 +1,6 @@
 import t from 'tap'
 import { codecs, connect, count, openTable, rawKeys, startCluster } from '../../../src/index.js'
-import { simulate } from '../../../src/sim/program/simulate.js'
-import type { Stage } from '../../../src/sim/program/simulate.js'
+import { simulate, type Stage } from '../../../src/sim/program/simulate.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { oneStore, orderOf, ordersDefinition, warnedClient } from './warned-client.js'
 
@@ -16,7 +15,9 @@ await t.test('every call refuses an unknown field, also an inherited one, unless
   const { client } = warnedClient(cluster)
   const { raw } = client
   const orders = await openTable(client, ordersDefinition)
-  const [txn, large, snapshot] = [client.begin(), client.beginLarge(), client.snapshot()]
+  const txn = client.begin()
+  const large = client.beginLarge()
+  const snapshot = client.snapshot()
   let id = 0
   const calls: ((options: never) => unknown)[] = [
     options => raw.get('k', options),
@@ -92,7 +93,8 @@ await t.test('a write under a released lock rejects, and a call may repeat the f
   const released = wrong({ fence: await client.withLock('fence', lock => lock) })
   await using lock = await client.lock('fence')
   const held = wrong({ fence: lock })
-  const [txn, large] = [client.begin(held), client.beginLarge()]
+  const txn = client.begin(held)
+  const large = client.beginLarge()
   txn.put('fenced', 'v')
   const refusals: Promise<unknown>[] = [
     client.add('fenced', 1, wrong({ fence: await client.tryLock('fence') })),

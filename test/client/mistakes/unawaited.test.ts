@@ -1,8 +1,7 @@
 /** Calls on a transaction that the program does not await. An unhandled rejection would fail the running test. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { openTable } from '../../../src/index.js'
-import type { Transaction, TxnOptions } from '../../../src/index.js'
+import { openTable, type Transaction, type TxnOptions } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { oneStore, orderOf, ordersDefinition, text, warnedClient } from './warned-client.js'
 

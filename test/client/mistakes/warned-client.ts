@@ -1,9 +1,7 @@
 import t from 'tap'
 import type { Cluster, KarstClient } from '../../../src/index.js'
-import { startCluster } from '../../../src/server/cluster.js'
-import type { ClusterOptions } from '../../../src/server/cluster.js'
-import { openConnection } from '../../../src/client/connect/connection.js'
-import type { ConnectionOptions } from '../../../src/client/connect/connection.js'
+import { startCluster, type ClusterOptions } from '../../../src/server/cluster.js'
+import { openConnection, type ConnectionOptions } from '../../../src/client/connect/connection.js'
 import { noLog } from '../../../src/runtime/process/logging.js'
 
 export const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString()

@@ -4,11 +4,9 @@ import { limits } from '../../../src/common/flow/limits.js'
 import type { RawClient, ReadOptions, Swap } from '../../../src/index.js'
 import { engineKeyOf } from '../../../src/rawkv/codec.js'
 import type { Value } from './history.js'
-import { keys } from './programs.js'
-import type { RawOp } from './programs.js'
+import { keys, type RawOp } from './programs.js'
 import { checkRead } from './reads.js'
-import { take } from './session.js'
-import type { Session } from './session.js'
+import { take, type Session } from './session.js'
 
 type WriteOp = Extract<RawOp, { options: { retryUndetermined?: boolean; ttlSeconds?: number } }>
 /** With a key of one byte, a store refuses it only because of the record's overhead. */

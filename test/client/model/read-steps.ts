@@ -2,11 +2,9 @@ import assert from 'node:assert/strict'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import type { Change, WatchOptions } from '../../../src/index.js'
 import type { Version } from './history.js'
-import { keys } from './programs.js'
-import type { SnapshotStep, WatchStep } from './programs.js'
+import { keys, type SnapshotStep, type WatchStep } from './programs.js'
 import { checkRead, isIn, lendRange } from './reads.js'
-import { take } from './session.js'
-import type { Session } from './session.js'
+import { take, type Session } from './session.js'
 
 export async function runSnapshot(session: Session, { commitsAgo, options, ops }: SnapshotStep): Promise<void> {
   const { model } = session

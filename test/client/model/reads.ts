@@ -2,10 +2,8 @@ import assert from 'node:assert/strict'
 import type { KeyRangeInput, ReadOptions, ScanOptions, TxnScan } from '../../../src/index.js'
 import type { Row } from '../../../src/common/encoding/rows.js'
 import type { Value } from './history.js'
-import { keys } from './programs.js'
-import type { Fault, Range, ReadOp, ScanOp } from './programs.js'
-import { take } from './session.js'
-import type { Outcome, Session } from './session.js'
+import { keys, type Fault, type Range, type ReadOp, type ScanOp } from './programs.js'
+import { take, type Outcome, type Session } from './session.js'
 
 type Scan = Pick<TxnScan, 'toArray' | 'pages' | typeof Symbol.asyncIterator>
 

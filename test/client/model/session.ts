@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import type { KarstClient } from '../../../src/client/client.js'
-import { KarstError } from '../../../src/client/errors.js'
-import type { KarstErrorCode } from '../../../src/client/errors.js'
+import { KarstError, type KarstErrorCode } from '../../../src/client/errors.js'
 import type { ReadOptions } from '../../../src/client/raw-client.js'
 import { fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import type { LockLister, ObservedClient } from '../observed-client.js'
@@ -184,10 +183,8 @@ export class Session {
     )
     cancel()
     if (settled === undefined) return { kind: 'crashed' }
-    const [tookMs, limitMs] = [
-      cluster.nowMs - startedAtMs,
-      boundMs === Infinity ? boundMs : (options.timeoutMs ?? boundMs),
-    ]
+    const tookMs = cluster.nowMs - startedAtMs
+    const limitMs = boundMs === Infinity ? boundMs : (options.timeoutMs ?? boundMs)
     assert.ok(tookMs <= limitMs + slackMs, `a call with a limit of ${limitMs} ms took ${tookMs} ms`)
     return settled.status === 'fulfilled'
       ? { kind: 'resolved', value: settled.value }

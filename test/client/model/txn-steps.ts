@@ -4,8 +4,7 @@ import { userKey } from '../../../src/client/txn/errors.js'
 import type { LargeTransaction, Transaction } from '../../../src/index.js'
 import type { TxnOp, TxnStep } from './programs.js'
 import { checkRead } from './reads.js'
-import { take } from './session.js'
-import type { Outcome, Session } from './session.js'
+import { take, type Outcome, type Session } from './session.js'
 import { TxnModel } from './txn-model.js'
 
 const done: Outcome<undefined> = { kind: 'resolved', value: undefined }

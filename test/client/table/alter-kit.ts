@@ -1,7 +1,6 @@
 /** A small table for the tests of changes. */
 import type { KarstClient } from '../../../src/client/client.js'
-import { openTable } from '../../../src/client/table/index.js'
-import type { BatchOptions, RowOf, Table } from '../../../src/client/table/index.js'
+import { openTable, type BatchOptions, type RowOf, type Table } from '../../../src/client/table/index.js'
 import { tablePrefix } from '../../../src/client/table/keys.js'
 import { readTable } from '../../../src/client/table/stored-table.js'
 import { bytesOf, latin1Of } from '../../../src/client/table/values.js'

@@ -1,6 +1,11 @@
 /** Tables that change while they are used. Random interleavings and crashes are in test/sim/scenario-indexes.test.ts. */
-import { dropTable, IndexBuildError, openTable } from '../../../src/client/table/index.js'
-import type { BatchOptions, TableProgress } from '../../../src/client/table/index.js'
+import {
+  dropTable,
+  IndexBuildError,
+  openTable,
+  type BatchOptions,
+  type TableProgress,
+} from '../../../src/client/table/index.js'
 import { readTable, writeTable } from '../../../src/client/table/stored-table.js'
 import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { bytesOf } from '../../../src/client/table/values.js'
@@ -21,14 +26,17 @@ import {
   partOf,
   partsDefinition,
   prefixOf,
+  type Parts,
 } from './alter-kit.js'
-import type { Parts } from './alter-kit.js'
 import { range } from './kit.js'
 
 const world = await TxnWorld.start({ queries: simulatedQueries })
 const { test, pause } = world.cluster
-const [client, other] = [world.client(), world.client()]
-const [changed, dropped, aborted] = [{ code: 'TableChanged' }, { code: 'TableDropped' }, { code: 'Aborted' }]
+const client = world.client()
+const other = world.client()
+const changed = { code: 'TableChanged' }
+const dropped = { code: 'TableDropped' }
+const aborted = { code: 'Aborted' }
 
 test('a writer of any kind that began before an index was added cannot commit without it', async t => {
   const parts = await createParts(client, 'writers', 4)
@@ -117,10 +125,13 @@ test('a writer commits with one request, wherever the catalog is, and in two pha
 test('a table that was copied refuses to store rows, until the target is dropped', async t => {
   const copied = invalid(/was copied to new-.*drop new-/)
   for (const alterable of [false, true]) {
-    const [name, newName] = [`old-${alterable}`, `new-${alterable}`]
+    const name = `old-${alterable}`
+    const newName = `new-${alterable}`
     const source = await createParts(client, name, 3, alterable)
     const open = (): Promise<Parts> => openTable(other, { ...partsDefinition, name, alterable })
-    const [remote, early, running] = [await open(), other.begin(), other.begin()]
+    const remote = await open()
+    const early = other.begin()
+    const running = other.begin()
     await early.get('anything')
     await remote.insert(running, partOf(7))
     t.equal(await (await createParts(client, `clone-${alterable}`, 0)).copyFrom(source, { keepWritable: true }), 3)
@@ -149,7 +160,8 @@ test('a table that was copied refuses to store rows, until the target is dropped
 })
 
 test('a copy that fails at its end leaves the source writable', async t => {
-  const [source, target] = [await createParts(client, 'busy', 3, false), await createParts(client, 'unfinished', 0)]
+  const source = await createParts(client, 'busy', 3, false)
+  const target = await createParts(client, 'unfinished', 0)
   const running = client.begin()
   await source.insert(running, partOf(3))
   const onProgress: BatchOptions['onProgress'] = ({ phase }) => {
@@ -161,7 +173,8 @@ test('a copy that fails at its end leaves the source writable', async t => {
 
 test('a table refuses rows while any of its copies exists, and accepts them as the target of a copy', async t => {
   const source = await createParts(client, 'origin', 1)
-  const [first, second] = [await createParts(client, 'heir', 0), await createParts(client, 'scratch', 0)]
+  const first = await createParts(client, 'heir', 0)
+  const second = await createParts(client, 'scratch', 0)
   const insertInto = (parts: Parts): Promise<void> => client.transact(txn => parts.upsert(txn, partOf(0)))
   await first.copyFrom(source)
   await second.copyFrom(source)
@@ -371,7 +384,8 @@ test('a dropped table refuses every use, also after its name is used again', asy
   await parts.addIndex('byCode', byCode)
   const prefix = await prefixOf(client, 'dropped')
   await world.split(engineKeyOf(wireKeyOf(0, `${prefix}_r`)))
-  const [before, writer] = [client.snapshot(await client.pd.tso(1)), client.begin()]
+  const before = client.snapshot(await client.pd.tso(1))
+  const writer = client.begin()
   await parts.insert(writer, partOf(9))
   const watched = failureOf(parts.watch()[Symbol.asyncIterator]().next())
   await pause(10)

@@ -4,8 +4,7 @@ import { wireKeyOf } from '../../../src/client/table/sources.js'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { ts } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/keys/ts-codec.js'
-import { count, openTable, startCluster } from '../../../src/index.js'
-import type { QueryOptions, Snapshot } from '../../../src/index.js'
+import { count, openTable, startCluster, type QueryOptions, type Snapshot } from '../../../src/index.js'
 import { wireKeyOf as storedKeyOf } from '../../../src/rawkv/codec.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { useSteadyClock } from '../../steady-clock.js'
@@ -17,7 +16,8 @@ useSteadyClock()
 const folder = temporaryFolder()
 const storeConfig = { 'coprocessor.column-cache-capacity': '1MiB', 'coprocessor.workers': 2 }
 const cluster = await startCluster({ stores: 1, dataDir: folder.path, storeConfig })
-const [regions, observed] = [new Regions(cluster), new ObservedQueries(cluster)]
+const regions = new Regions(cluster)
+const observed = new ObservedQueries(cluster)
 t.teardown(async () => {
   observed.client.close()
   await cluster.close()
@@ -85,7 +85,8 @@ void t.test('one table is cached, written, locked and split', async t => {
 
   await t.test('a write invalidates its batch, and snapshots of different age do not share rows', async t => {
     await warm()
-    const [old, before] = [client.snapshot(), expected]
+    const old = client.snapshot()
+    const before = expected
     t.equal(await total(old), before)
     await client.transact(txn => table.update(txn, { id: 2_000 }, { n: 2_005n }))
     expected += 5n
@@ -100,7 +101,8 @@ void t.test('one table is cached, written, locked and split', async t => {
     const channel = connection.channel(cluster.stores[0]!.address)
     const { regionId, epoch, peers } = await regions.at(keys[0]!)
     const context = { regionId, epoch, peerId: peers[0]!.peerId, timeoutMs: 60_000 }
-    const [primary, startTs] = [wireKeyOf(0, 'primary'), await client.pd.tso(1)]
+    const primary = wireKeyOf(0, 'primary')
+    const startTs = await client.pd.tso(1)
     const mutations = [primary, storedKeyOf(keys[2_500]!)].map(
       key =>
         ({
@@ -286,7 +288,8 @@ void t.test('an abort or a disconnect stops the work on the store', async t => {
     async txn => await (await openTable(client, definition)).insert(txn, { id: 1, text: 'a'.repeat(1_000_000) }),
   )
   for (const way of ['abort', 'close']) {
-    const [other, abort] = [cluster.client({ timeoutMs: 3_600_000 }), new AbortController()]
+    const other = cluster.client({ timeoutMs: 3_600_000 })
+    const abort = new AbortController()
     const query = (await openTable(other, definition)).query().where(row => row.text.like(`%${'a'.repeat(500_000)}b`))
     const failed = t.rejects(query.count({ signal: abort.signal }), { code: way === 'abort' ? 'Aborted' : 'Closed' })
     await eventually(async () => (await regions.metric('coprocessor_tasks{lane="long"')) === 1)

@@ -7,13 +7,13 @@ import { bytesOf } from '../../../src/client/table/values.js'
 import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
 import { TxnWorld } from '../txn-kit.js'
-import { byShelf, createParts, partOf, partsDefinition } from './alter-kit.js'
-import type { Parts } from './alter-kit.js'
+import { byShelf, createParts, partOf, partsDefinition, type Parts } from './alter-kit.js'
 import { range } from './kit.js'
 
 const world = await TxnWorld.start({ queries: simulatedQueries })
 const { test, pause } = world.cluster
-const [client, other] = [world.client(), world.client()]
+const client = world.client()
+const other = world.client()
 const dropped = { code: 'TableDropped' }
 
 const destroyAll = (): Promise<void> => other.destroyKeys({ all: true })
@@ -103,7 +103,8 @@ test('every use fails once the name belongs to another table, or if only the rec
   for (const [what, replace] of Object.entries(cases)) {
     await destroyAll()
     await createByCounter('tokens')
-    const [writer, reader] = [await open('tokens'), await open('tokens')]
+    const writer = await open('tokens')
+    const reader = await open('tokens')
     await insert(writer, 1)
     await replace()
     const before = await client.snapshot().scan({}).toArray()

@@ -1,7 +1,6 @@
 /** A table whose rows expire, in virtual time. */
 import type { KarstClient } from '../../../src/client/client.js'
-import { openTable } from '../../../src/client/table/index.js'
-import type { RowOf, Table } from '../../../src/client/table/index.js'
+import { openTable, type RowOf, type Table } from '../../../src/client/table/index.js'
 import { expiryQueuePrefix } from '../../../src/meta/expiry-queue.js'
 import { simulatedQueries } from '../../../src/sim/cluster/queries.js'
 import type { SimClusterOptions } from '../sim-cluster.js'

@@ -7,8 +7,15 @@ import type { Transaction } from '../../../src/client/txn/transaction.js'
 import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { expiryQueuePrefix } from '../../../src/meta/expiry-queue.js'
 import { invalid, keysUnder, prefixOf } from './alter-kit.js'
-import { createSessions, ExpiryWorld, hourMs, keysPerRow, sessionsDefinition, storedKeys } from './expiry-kit.js'
-import type { Sessions } from './expiry-kit.js'
+import {
+  createSessions,
+  ExpiryWorld,
+  hourMs,
+  keysPerRow,
+  sessionsDefinition,
+  storedKeys,
+  type Sessions,
+} from './expiry-kit.js'
 
 const world = await ExpiryWorld.start()
 const { test, pause } = world.cluster
@@ -43,7 +50,8 @@ test('the definition names a timestamp column, which never changes', async t => 
 })
 
 test('a row is absent from the millisecond at which it is due, but not from an earlier snapshot', async t => {
-  const [row, lasting] = [session(1, 1_000), session(2, null)]
+  const row = session(1, 1_000)
+  const lasting = session(2, null)
   const sessions = await createSessions(client, 'gets', [row, lasting])
   await pause(1_500)
   const at = (ms: number) => client.snapshot(BigInt(row.until!.getTime() + ms) << 18n)
@@ -115,7 +123,9 @@ test('an upsert of a due row keeps none of its columns, and two rows of it canno
 test("a client's clock hides no row, and a row is replaced only when that clock finds it due too", async t => {
   const row = session(1, 1_000)
   await createSessions(client, 'clocks', [row, session(2, 1_000)])
-  const [ahead, behind, late] = [clientWithClock(hourMs), clientWithClock(-hourMs), clientWithClock(-1_500)]
+  const ahead = clientWithClock(hourMs)
+  const behind = clientWithClock(-hourMs)
+  const late = clientWithClock(-1_500)
   const open = (by: KarstClient) => openTable(by, { ...sessionsDefinition, name: 'clocks' })
   const insert = async (by: KarstClient, id: number) => {
     const sessions = await open(by)
@@ -276,7 +286,8 @@ test('no kind of query finds a due row, stored or its own, unless it has withExp
   await pause(400)
   for (const [name, run] of Object.entries(queries)) {
     if (name === 'groups') continue
-    const [live, stored] = [await run(without.query()), await run(all.query())]
+    const live = await run(without.query())
+    const stored = await run(all.query())
     t.notSame(live, stored, name)
     t.strictSame(
       [await run(sessions.query()), await run(sessions.query(), { withExpired: true })],

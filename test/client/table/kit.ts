@@ -89,7 +89,8 @@ export class Regions {
   /** Merges the region that starts at `key` with the one before it. */
   async merge(key: Uint8Array): Promise<void> {
     await eventually(async () => {
-      const [source, target] = [await this.at(key), (await this.#connection.pd.getPreviousRegion(key))?.region]
+      const source = await this.at(key)
+      const target = (await this.#connection.pd.getPreviousRegion(key))?.region
       if (Buffer.compare(source.startKey, key) !== 0) return true
       await fetch(`http://${this.cluster.pdStatusAddresses[0]!}/pd/api/v1/operators`, {
         method: 'POST',

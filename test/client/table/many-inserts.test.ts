@@ -5,8 +5,7 @@ import type { Transaction } from '../../../src/client/txn/transaction.js'
 import { SimRandom } from '../../../src/sim/random.js'
 import { seed } from '../../seed.js'
 import { TxnWorld } from '../txn-kit.js'
-import { byCode, partOf, partsDefinition } from './alter-kit.js'
-import type { Parts } from './alter-kit.js'
+import { byCode, partOf, partsDefinition, type Parts } from './alter-kit.js'
 import { range } from './kit.js'
 
 const world = await TxnWorld.start()
@@ -69,10 +68,12 @@ test('each duplicate fails its own call, also of a row that the transaction has 
   const random = new SimRandom(seed, 'duplicates')
   for (const isConcurrent of [false, true]) {
     await using txn = client.begin()
-    const [ids, codes] = [new Set(stored), new Set(stored)]
+    const ids = new Set(stored)
+    const codes = new Set(stored)
     await parts.delete(txn, { id: 300 })
     for (const set of [ids, codes]) set.delete(300)
-    const [expected, found] = [[] as boolean[], [] as Promise<boolean>[]]
+    const expected = [] as boolean[]
+    const found = [] as Promise<boolean>[]
     for (const id of [300, ...range(0, 400).map(() => random.below(2_200))]) {
       const code = random.chance(0.8) ? id : random.below(2_200)
       const isFree = !ids.has(id) && !codes.has(code)

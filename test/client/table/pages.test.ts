@@ -1,10 +1,15 @@
 /** `page` and its cursors. */
 import t from 'tap'
 import { datum } from '../../../src/client/table/keys.js'
-import { bytesOf } from '../../../src/client/table/values.js'
-import type { Cell, ColumnType } from '../../../src/client/table/values.js'
-import { InvalidArgumentError, InvalidCursorError, openTable, startCluster, tableLimits } from '../../../src/index.js'
-import type { Query } from '../../../src/index.js'
+import { bytesOf, type Cell, type ColumnType } from '../../../src/client/table/values.js'
+import {
+  InvalidArgumentError,
+  InvalidCursorError,
+  openTable,
+  startCluster,
+  tableLimits,
+  type Query,
+} from '../../../src/index.js'
 import { crc32c } from '../../../src/wire/crc32c.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { itemOf, itemsDefinition, range } from './kit.js'

@@ -1,9 +1,17 @@
 /** How many rows a query reads, and what a serializable transaction then depends on. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { KeyOrder } from '../../../src/client/table/keys.js'
-import { count, openTable, startCluster, tableLimits } from '../../../src/index.js'
-import type { Condition, Fields, Query, RowOf, Transaction } from '../../../src/index.js'
+import {
+  count,
+  openTable,
+  startCluster,
+  tableLimits,
+  type Condition,
+  type Fields,
+  type Query,
+  type RowOf,
+  type Transaction,
+} from '../../../src/index.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { range, Regions } from './kit.js'

@@ -1,13 +1,10 @@
 /** Compares queries with the same computation over an array, on both engines. */
-import t from 'tap'
-import type { Test } from 'tap'
-import { count, openTable, startCluster } from '../../../src/index.js'
-import type { Condition, Fields, Query } from '../../../src/index.js'
+import t, { type Test } from 'tap'
+import { count, openTable, startCluster, type Condition, type Fields, type Query } from '../../../src/index.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { rounds } from '../../long.js'
 import { useSteadyClock } from '../../steady-clock.js'
-import { itemOf, itemsDefinition, range, Regions } from './kit.js'
-import type { Item } from './kit.js'
+import { itemOf, itemsDefinition, range, Regions, type Item } from './kit.js'
 
 useSteadyClock()
 
@@ -59,7 +56,8 @@ const conditions: readonly (readonly [index: string, (row: Fields<Item>) => Cond
 /** @param share  selects a quarter of the conditions, unless this is a long run */
 async function compare(t: Test, all: Query<Item>, model: readonly Item[], share: number): Promise<void> {
   for (const [index, condition, holds] of conditions.filter((_, at) => at === 0 || (at + share) % rounds(4, 1) === 0)) {
-    const [query, rows] = [all.where(condition), model.filter(holds).sort((left, right) => left.id - right.id)]
+    const query = all.where(condition)
+    const rows = model.filter(holds).sort((left, right) => left.id - right.id)
     const sorted = (key: keyof Item, sign: number): Item[] =>
       [...rows].sort((left, right) => sign * (order(left[key], right[key]) || left.id - right.id))
     const stocks = rows.flatMap(({ stock }) => stock ?? [])
@@ -143,7 +141,8 @@ for (const [share, engine] of ['memory', 'RocksDB'].entries()) {
       await cluster.close()
       folder.remove()
     })
-    const [client, regions] = [cluster.client({ timeoutMs: 120_000 }), new Regions(cluster)]
+    const client = cluster.client({ timeoutMs: 120_000 })
+    const regions = new Regions(cluster)
     const items = await openTable(client, itemsDefinition)
     const model = new Map(range(-100, 260).map(id => [id, itemOf(id)]))
     await client.transact(txn => items.insert(txn, [...model.values()]))
@@ -155,7 +154,8 @@ for (const [share, engine] of ['memory', 'RocksDB'].entries()) {
     )
 
     await t.test('a transaction sees its own inserts, updates and deletes', async t => {
-      const [txn, before] = [client.begin(), await items.query().count()]
+      const txn = client.begin()
+      const before = await items.query().count()
       for (const id of range(-100, 260).filter(id => id % 9 === 0)) {
         if (id % 2 === 0 && model.delete(id)) await items.delete(txn, { id })
         else await items.update(txn, { id }, model.set(id, itemOf(id, 1)).get(id)!)

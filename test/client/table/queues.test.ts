@@ -58,7 +58,10 @@ test('skipLocked gives concurrent transactions different rows, beyond the first 
   const take = async (txn: Transaction, rows: number): Promise<number[]> =>
     idsOf(await parts.query(txn).orderBy('shelf').orderBy('id').limit(rows).forUpdate({ skipLocked: true }).toArray())
   const order = idsOf(await parts.query().orderBy('shelf').orderBy('id').toArray())
-  const [first, second, third, fourth] = [begin(), begin(), begin(), begin()]
+  const first = begin()
+  const second = begin()
+  const third = begin()
+  const fourth = begin()
   const startMs = world.cluster.nowMs
   t.same(await take(first, 20), order.slice(0, 20))
   t.same(await take(second, 2), order.slice(20, 22))
@@ -75,7 +78,8 @@ test('skipLocked gives concurrent transactions different rows, beyond the first 
 test('a locking query returns the latest version of a row, and only if that still matches', async t => {
   const parts = await createParts(client, 'latest', 12)
   // A serializable transaction that has read both versions of a row cannot commit.
-  const [txn, holder] = [client.begin({ pessimistic: true, isolation: 'snapshot' }), begin()]
+  const txn = client.begin({ pessimistic: true, isolation: 'snapshot' })
+  const holder = begin()
   const query = parts
     .query(txn)
     .where(row => row.shelf.eq(0))
@@ -124,10 +128,8 @@ test('a watch delivers typed rows, and nothing of indexes or other tables', asyn
     alterable: true,
   })
   const key = { room: 'küche\0 and more', at: new Date(-5), level: -1.5 }
-  const [first, second] = [
-    { ...key, data: { a: [1] } },
-    { ...key, level: 2, data: null },
-  ]
+  const first = { ...key, data: { a: [1] } }
+  const second = { ...key, level: 2, data: null }
   await client.transact(txn => events.insert(txn, first))
   const watch = events.watch({ withState: true, withOldValues: true })
   const transactions = watch.transactions()
@@ -218,7 +220,8 @@ test("skipLocked takes a dead transaction's rows, and passes a living one's old 
   const parts = await createParts(client, 'aged', 40)
   const rowKeys = await keysUnder(client, await prefixOf(client, 'aged'))
   await world.split(engineKeyOf(wireKeyOf(0, rowKeys[20]!)))
-  const [dead, worker] = [new ObservedClient(world.cluster), new ObservedClient(world.cluster)]
+  const dead = new ObservedClient(world.cluster)
+  const worker = new ObservedClient(world.cluster)
   const options = { pessimistic: true, lockTtlMs: 1_500 }
   await using living = client.begin(options)
   await living.lock(['elsewhere', ...rowKeys.slice(2).map(bytesOf)])

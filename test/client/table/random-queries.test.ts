@@ -1,8 +1,15 @@
 /** Compares random queries with a plain scan of an array: their rows, and how many rows the store reads for them. */
 import { inspect, isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { openTable, startCluster } from '../../../src/index.js'
-import type { Condition, Direction, Expr, Query, RowOf } from '../../../src/index.js'
+import {
+  openTable,
+  startCluster,
+  type Condition,
+  type Direction,
+  type Expr,
+  type Query,
+  type RowOf,
+} from '../../../src/index.js'
 import { SimRandom } from '../../../src/sim/random.js'
 import { rounds } from '../../long.js'
 import { seed } from '../../seed.js'
@@ -233,7 +240,8 @@ await table.check()
 void t.test('a query that fits a key reads only its rows, and with a limit hardly more than those', async t => {
   const draws = new Draws(new Picker(seed, 'keyed'), stored)
   const faults: string[] = []
-  let [before, saved] = [await observed.rowsRead(), 0]
+  let before = await observed.rowsRead()
+  let saved = 0
   for (let round = 0; round < rounds(80, 1_000); round++) {
     const drawn = draws.keyed()
     const query = ordered(table.query(), drawn)

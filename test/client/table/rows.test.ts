@@ -2,8 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { catalogKey } from '../../../src/client/table/keys.js'
 import { bytesOf, latin1Of } from '../../../src/client/table/values.js'
-import { count, DuplicateRowError, listTables, openTable, startCluster } from '../../../src/index.js'
-import type { Condition } from '../../../src/index.js'
+import { count, DuplicateRowError, listTables, openTable, startCluster, type Condition } from '../../../src/index.js'
 import { useSteadyClock } from '../../steady-clock.js'
 import { byCode, byShelf, createParts, interrupting, partOf } from './alter-kit.js'
 import { itemOf, itemsDefinition, range } from './kit.js'
@@ -223,7 +222,8 @@ void t.test('result types are inferred', async t => {
 })
 
 void t.test('what the compiler rejects also fails at run time', async t => {
-  const [txn, query] = [client.begin(), items.query()]
+  const txn = client.begin()
+  const query = items.query()
   // @ts-expect-error a missing column
   await t.rejects(items.insert(txn, { id: 900 }), invalid(/shop must be a well-formed string, not undefined/))
   // @ts-expect-error an unknown column

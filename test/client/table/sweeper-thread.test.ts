@@ -19,7 +19,8 @@ void t.test("the shell knows a tenant's expiring table, and PD deletes its expir
   const flags = ['--ca-path', node.caPath, '--cert-path', node.certPath, '--key-path', node.keyPath]
   const table = async (...args: string[]): Promise<string> =>
     (await karst(['table', ...args, '--keyspace', String(own), '--pd', cluster.pdAddresses[0]!, ...flags])).out
-  const [definition, rows] = [join(files, 'sessions.json'), join(files, 'sessions.jsonl')]
+  const definition = join(files, 'sessions.json')
+  const rows = join(files, 'sessions.jsonl')
   writeFileSync(definition, JSON.stringify(sessionsDefinition))
   writeFileSync(rows, '{"id":1,"user":"gone","until":"2020-01-01T00:00:00Z"}\n{"id":2,"user":"stays"}\n')
   await table('import', 'sessions', rows, '--create', definition)

@@ -1,9 +1,7 @@
 /** The cluster deletes expired rows, and only those. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { KarstClient } from '../../../src/client/client.js'
-import { openTable } from '../../../src/client/table/index.js'
-import type { TableProgress } from '../../../src/client/table/index.js'
+import { openTable, type TableProgress } from '../../../src/client/table/index.js'
 import { catalogKey } from '../../../src/client/table/keys.js'
 import { readTable, writeTable } from '../../../src/client/table/stored-table.js'
 import { firstSweptMs, restoreHold, RowSweeper } from '../../../src/client/table/sweeper.js'
@@ -246,7 +244,8 @@ test('copyFrom leaves out expired rows, while the cluster deletes them in both t
   const { expiresAt: _, ...plain } = sessionsDefinition
   const open = (name: string, definition: typeof plain) => openTable(client, { ...definition, name, alterable: true })
   for (const [name, definition] of Object.entries({ plain, expiring: sessionsDefinition })) {
-    const [source, target] = [await open(name, definition), await open(`${name} copy`, sessionsDefinition)]
+    const source = await open(name, definition)
+    const target = await open(`${name} copy`, sessionsDefinition)
     const lives = [1_000, hourMs, 1_000, -1, null, 1_000]
     await client.transact(txn =>
       source.insert(
@@ -263,7 +262,8 @@ test('copyFrom leaves out expired rows, while the cluster deletes them in both t
       "two rows, one of them queued, and the copy's progress",
     )
   }
-  const [source, target] = [await open('expiring', sessionsDefinition), await open('lasting', plain)]
+  const source = await open('expiring', sessionsDefinition)
+  const target = await open('lasting', plain)
   await t.rejects(target.copyFrom(source), { message: /the target needs expiresAt: 'until'/ })
 })
 
@@ -275,7 +275,9 @@ void t.test("the hold after a restore lasts a day, whatever PD's lead", t => {
       ts: composeTs(beganMs + ms + leadMs, 0),
       wallTimeMs: beganMs + ms,
     })
-  const [held, free, yearMs] = [beganMs + dueWithinMs, Number.MIN_SAFE_INTEGER, 365 * forMs]
+  const held = beganMs + dueWithinMs
+  const free = Number.MIN_SAFE_INTEGER
+  const yearMs = 365 * forMs
   t.same([firstAfter(0), firstAfter(forMs - 1), firstAfter(forMs)], [held, held, free])
   t.same([firstAfter(1, yearMs), firstAfter(forMs, yearMs)], [held, free], 'a lead from before the restore')
   t.same([firstAfter(1, 0, yearMs), firstAfter(forMs, 0, yearMs)], [held, free], 'a jump after it')

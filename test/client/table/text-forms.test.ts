@@ -3,8 +3,7 @@ import { KeyOrder } from '../../../src/client/table/keys.js'
 import type { Column, Schema } from '../../../src/client/table/schema.js'
 import { StoredRow } from '../../../src/client/table/stored-row.js'
 import { jsonOf, parseJson, textOf, valueOfJson, valueOfText } from '../../../src/client/table/text-forms.js'
-import { bytesOf, latin1Of, toCell } from '../../../src/client/table/values.js'
-import type { Cell, ColumnType, Value } from '../../../src/client/table/values.js'
+import { bytesOf, latin1Of, toCell, type Cell, type ColumnType, type Value } from '../../../src/client/table/values.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { fc } from '../../fast-check.js'
 
@@ -130,7 +129,8 @@ void t.test("keys and rows have the bytes that Buffer's own conversions give", a
   for (const [type, arbitrary] of all) {
     const order = new KeyOrder({ id: 1, primaryKey: [column(type), column(type)] } as unknown as Schema)
     const agrees = (value: unknown): boolean => {
-      const [cell, row] = [toCell(type, value, type), new StoredRow()]
+      const cell = toCell(type, value, type)
+      const row = new StoredRow()
       const [key, stored] = reference(type, cell)
       row.set(column(type), cell)
       const isRead = StoredRow.decode(row.encode()).get(column(type)) === cell

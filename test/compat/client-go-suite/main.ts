@@ -8,8 +8,7 @@ import { basename, join, resolve } from 'node:path'
 import { connectTo } from '../../../src/verify/cluster-access.js'
 import { ProcessCluster } from '../../../src/verify/process-cluster.js'
 import { untilWhole } from '../../e2e/kit.js'
-import { buildSuite } from './build.js'
-import type { TestProgram } from './build.js'
+import { buildSuite, type TestProgram } from './build.js'
 
 /** Tests of what karst does not have, and why each is left out. */
 const excluded: Readonly<Record<string, string>> = {

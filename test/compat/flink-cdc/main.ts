@@ -8,8 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { packageRoot } from '#package'
 import { callPd } from '../../../bench/systems/pd-http.js'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
-import { connectSql, rows, Testbed } from '../tidb/kit.js'
-import type { Sql } from '../tidb/kit.js'
+import { connectSql, rows, Testbed, type Sql } from '../tidb/kit.js'
 import { runProgram } from '../tidb/programs.js'
 
 const sources = join(packageRoot, 'test/compat/flink-cdc')
@@ -39,7 +38,8 @@ class Writer {
   async change(): Promise<void> {
     const step = this.#step++
     const id = (step * 7) % ids
-    const [old, text] = [this.#texts.get(id), `<change-${step}>`]
+    const old = this.#texts.get(id)
+    const text = `<change-${step}>`
     if (old === undefined) {
       await this.#insert(id, text)
       this.expected.push(`PUT ${id} - ${text}`)
@@ -88,7 +88,8 @@ async function transferLeader(testbed: Testbed, sql: Sql): Promise<void> {
 async function follow(testbed: Testbed): Promise<void> {
   const classPath = await build(join(testbed.folder, 'classes'))
   const tidb = await testbed.startTidb()
-  const [sql, admin] = [await connectSql(tidb), await connectSql(tidb)]
+  const sql = await connectSql(tidb)
+  const admin = await connectSql(tidb)
   const writer = new Writer(sql)
   await writer.fill()
   const flags = ['--add-opens=java.base/java.util=ALL-UNNAMED', '--add-opens=java.base/java.lang=ALL-UNNAMED']

@@ -1,8 +1,7 @@
 import type mysql from 'mysql2/promise'
 import type { Warning } from '../../../src/coprocessor/types/context.js'
 import { decodeUtf8 } from '../../../src/coprocessor/types/values.js'
-import { rows } from './kit.js'
-import type { Row, Sql } from './kit.js'
+import { rows, type Row, type Sql } from './kit.js'
 
 export interface Answer {
   readonly rows: readonly Row[]

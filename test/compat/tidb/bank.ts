@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import type { TidbProcess } from '../../../src/supervisor/tidb-process.js'
-import { connectSql, rows, scalar } from './kit.js'
-import type { Sql, Testbed } from './kit.js'
+import { connectSql, rows, scalar, type Sql, type Testbed } from './kit.js'
 
 const accounts = 100
 const opening = 1_000
@@ -45,9 +44,13 @@ export async function runBank(
     split table accounts by (25), (50), (75)`)
   const acknowledged: number[] = []
   const errors = new Map<string, number>()
-  let [nextId, audits] = [0, 0]
+  let nextId = 0
+  let audits = 0
   const transfer = async (session: Sql): Promise<void> => {
-    const [id, payer, payee, amount] = [nextId++, randomInt(accounts), randomInt(accounts), randomInt(1, 50)]
+    const id = nextId++
+    const payer = randomInt(accounts)
+    const payee = randomInt(accounts)
+    const amount = randomInt(1, 50)
     await session.query(`begin ${id % 4 === 0 ? 'optimistic' : 'pessimistic'}; update accounts set balance = balance - ${amount} where id = ${payer};
       update accounts set balance = balance + ${amount} where id = ${payee}; insert into transfers values (${id}, ${payer}, ${payee}, ${amount})`)
     await session.query('commit')

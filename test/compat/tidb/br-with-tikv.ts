@@ -10,8 +10,7 @@ import { TikvCluster } from '../../../bench/systems/tikv-cluster.js'
 import { spreadLeaders } from '../../../bench/tikv/leaders.js'
 import { TidbProcess, tidbProgram } from '../../../src/supervisor/tidb-process.js'
 import { isolateProcess } from '../../backup/s3-server.js'
-import { connectSql, rows, scalar, Testbed } from './kit.js'
-import type { Sql } from './kit.js'
+import { connectSql, rows, scalar, Testbed, type Sql } from './kit.js'
 import { runProgram } from './programs.js'
 
 const route = ['tikv', 'karst', 'tikv'] as const

@@ -80,7 +80,8 @@ export async function whileStaging<T>(
 ): Promise<T> {
   const staged = async (): Promise<number> => (await metricOf(cluster, 'ingest_staged_files'))[0]!
   const before = await waitFor('the store', patienceMs, () => staged().catch(() => undefined))
-  let [fewest, isOver] = [before, false]
+  let fewest = before
+  let isOver = false
   const [result] = await Promise.all([
     work().finally(() => {
       isOver = true

@@ -6,8 +6,7 @@ import mysql from 'mysql2/promise'
 import type { Connection } from '../../../src/client/connect/connection.js'
 import { TidbProcess, tidbProgram } from '../../../src/supervisor/tidb-process.js'
 import { connectTo } from '../../../src/verify/cluster-access.js'
-import { ProcessCluster } from '../../../src/verify/process-cluster.js'
-import type { ProcessClusterOptions } from '../../../src/verify/process-cluster.js'
+import { ProcessCluster, type ProcessClusterOptions } from '../../../src/verify/process-cluster.js'
 import { untilWhole } from '../../e2e/kit.js'
 
 export type Sql = mysql.Connection

@@ -1,5 +1,4 @@
-import { connectSql } from './kit.js'
-import type { Sql } from './kit.js'
+import { connectSql, type Sql } from './kit.js'
 
 const sessionCount = 8
 

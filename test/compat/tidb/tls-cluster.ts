@@ -44,7 +44,8 @@ export async function startTlsCluster(testbed: Testbed, options: TlsClusterOptio
 }
 
 export async function startTlsTidb(testbed: Testbed, tls: CertificateFiles): Promise<TidbProcess> {
-  const [folder, pd] = [join(testbed.folder, 'tidb'), testbed.cluster!.pdAddresses]
+  const folder = join(testbed.folder, 'tidb')
+  const pd = testbed.cluster!.pdAddresses
   const tidb = await TidbProcess.spawn({ program: await tidbProgram(), folder, pd, tls })
   testbed.servers.push(tidb)
   return await tidb.ready()

@@ -1,15 +1,12 @@
 /** Reads through karst's own client: queries on typed tables, and scans and gets of a snapshot. */
 import type { KarstClient } from '../../../src/client/client.js'
 import { catalogKey } from '../../../src/client/table/keys.js'
-import { count, openTable } from '../../../src/index.js'
-import type { Snapshot } from '../../../src/index.js'
+import { count, openTable, type Snapshot } from '../../../src/index.js'
 import type { Condition, Expr } from '../../../src/client/table/expressions.js'
 import type { Table as ClientTable } from '../../../src/client/table/table.js'
 import type { Result } from './model.js'
-import { aggregateOf, allColumns, columnTypes } from './plan.js'
-import type { Column, Query, Read, TableShape } from './plan.js'
-import { bytesOf, idOf, nameOf, textOf } from './rows.js'
-import type { Table } from './rows.js'
+import { aggregateOf, allColumns, columnTypes, type Column, type Query, type Read, type TableShape } from './plan.js'
+import { bytesOf, idOf, nameOf, textOf, type Table } from './rows.js'
 
 /** The columns are chosen at run time, so their types are not known here. */
 type Values = Record<Column, number>

@@ -4,8 +4,7 @@ import { rounds } from '../../long.js'
 import { seed as testSeed } from '../../seed.js'
 import { planOf, seedsPerSetup } from './generate.js'
 import type { Plan } from './plan.js'
-import { Runner } from './run.js'
-import type { Failure } from './run.js'
+import { Runner, type Failure } from './run.js'
 import { describeFailure, shrink } from './shrink.js'
 
 t.test('random steps leave every read equal to the model', async t => {

@@ -2,13 +2,10 @@
 import type { Response } from '../../../src/kvproto/generated/coprocessor.js'
 import type { Context, KeyError, KvPair, LockInfo } from '../../../src/kvproto/generated/kvrpcpb.js'
 import type { Sent } from '../../../src/kvproto/proto-codec.js'
-import { checkNoError, clip, lastKey } from './gateway.js'
-import type { Gateway, Route } from './gateway.js'
-import { combine } from './model.js'
-import type { Result } from './model.js'
+import { checkNoError, clip, lastKey, type Gateway, type Route } from './gateway.js'
+import { combine, type Result } from './model.js'
 import type { Read } from './plan.js'
-import { textOf } from './rows.js'
-import type { Cell, KeyRange, Table } from './rows.js'
+import { textOf, type Cell, type KeyRange, type Table } from './rows.js'
 import { decodeResponse, encodeRequest } from './tipb.js'
 
 /** What the reads of one run of a plan share. */
@@ -62,7 +59,8 @@ export class GatewayRead {
     const pages = await gateway.byRegion(
       keys.map(key => ({ key })),
       async (given, part): Promise<Page> => {
-        const [context, wireKeys] = [this.#context(given), part.map(({ key }) => gateway.wireKey(key))]
+        const context = this.#context(given)
+        const wireKeys = part.map(({ key }) => gateway.wireKey(key))
         if (part.length > 1)
           return this.#pageOf(await gateway.command('BatchGet', { context, keys: wireKeys, version: this.ts }))
         const { regionError, error, notFound, value } = await gateway.command('Get', {

@@ -9,13 +9,11 @@ import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import type { ImportSSTService } from '../../../src/kvproto/generated/import_sstpb.js'
 import type { Context } from '../../../src/kvproto/generated/kvrpcpb.js'
 import type * as tikvpb from '../../../src/kvproto/generated/tikvpb.js'
-import { codecOf } from '../../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../../src/kvproto/proto-codec.js'
 import { patienceMs, sleep } from '../../../src/verify/waiting.js'
 import { GrpcClient } from '../../gateway/grpc-client.js'
 import type { View } from './plan.js'
-import { bytesOf, textOf } from './rows.js'
-import type { KeyRange } from './rows.js'
+import { bytesOf, textOf, type KeyRange } from './rows.js'
 
 /** A region, with its bounds as TiDB's keys. */
 export interface Route extends KeyRange {

@@ -3,8 +3,24 @@
  * combinations are common in some seed, and caches are read again after the data has changed.
  */
 import { SimRandom } from '../../../src/sim/random.js'
-import { allColumns, keyFronts, kindCount, queryFronts } from './plan.js'
-import type { Column, Contents, Front, Plan, Query, Range, Read, Setup, Step, TableShape, View, Write } from './plan.js'
+import {
+  allColumns,
+  keyFronts,
+  kindCount,
+  queryFronts,
+  type Column,
+  type Contents,
+  type Front,
+  type Plan,
+  type Query,
+  type Range,
+  type Read,
+  type Setup,
+  type Step,
+  type TableShape,
+  type View,
+  type Write,
+} from './plan.js'
 import { idOf, nameOf } from './rows.js'
 
 /** This many consecutive seeds have the same setup, so that they can share a store. */

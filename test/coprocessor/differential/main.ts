@@ -28,7 +28,8 @@ async function replay(path: string): Promise<boolean> {
 }
 
 async function runSeeds(from: number, seeds: number): Promise<boolean> {
-  let [passed, failed] = [0, 0]
+  let passed = 0
+  let failed = 0
   // The first interrupt ends the run after the current seed, with its summary.
   let end = from + seeds
   process.once('SIGINT', () => (end = 0))
@@ -51,7 +52,8 @@ async function runSeeds(from: number, seeds: number): Promise<boolean> {
   return failed === 0
 }
 
-const [from, seeds] = [Number(flags.from), Number(flags.seeds)]
+const from = Number(flags.from)
+const seeds = Number(flags.seeds)
 if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || from < 0 || seeds < 1 || from + seeds > 2 ** 32) {
   console.error('--from and --seeds are whole numbers whose sum is at most 2^32, such as --from 5000 --seeds 200')
   process.exit(2)

@@ -1,8 +1,6 @@
 /** What reads must return: each row keeps a list of all its versions, and a query is a few array operations on the visible ones. */
-import { aggregateOf } from './plan.js'
-import type { Query, Read } from './plan.js'
-import { indexValue } from './rows.js'
-import type { Cell, Row, Table } from './rows.js'
+import { aggregateOf, type Query, type Read } from './plan.js'
+import { indexValue, type Cell, type Row, type Table } from './rows.js'
 
 export type Result = readonly (readonly Cell[])[]
 
@@ -89,7 +87,8 @@ function mergeGroups({ columns }: Query, parts: Result): Result {
   const groups = new Map<Cell, readonly Cell[]>()
   for (const part of parts) {
     const merged = groups.get(keyOf(part))?.map((cell, at) => {
-      const [name, other] = [functions[at], part[at]!]
+      const name = functions[at]
+      const other = part[at]!
       if (name === undefined || cell === null || other === null) return cell ?? other
       if (name === 'count' || name === 'sum') return Number(cell) + Number(other)
       return cell < other === (name === 'min') ? cell : other
@@ -102,7 +101,8 @@ function mergeGroups({ columns }: Query, parts: Result): Result {
 /** @throws Error that shows the first difference */
 export function checkResult(actual: Result, expected: Result): void {
   for (let at = 0; at < Math.max(actual.length, expected.length); at++) {
-    const [found, wanted] = [actual[at], expected[at]]
+    const found = actual[at]
+    const wanted = expected[at]
     if (
       found !== undefined &&
       found.length === wanted?.length &&

@@ -1,7 +1,6 @@
 import type { RawClient } from '../../../src/client/raw-client.js'
 import { checkResult } from './model.js'
-import { numbersIn } from './plan.js'
-import type { RawStep } from './plan.js'
+import { numbersIn, type RawStep } from './plan.js'
 import { bodyOf, textOf } from './rows.js'
 
 /** Raw keys and their model. Their gets go through the engine's row cache. */

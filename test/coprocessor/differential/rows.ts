@@ -1,8 +1,6 @@
 /** The contents of rows, and their keys and values in TiDB's encoding. Keys and values are strings with one character per byte. */
-import { indexKey, keyDatum, rowKey, rowV1, rowV2, tableRange } from '../tidb-rows.js'
-import type { Cell as StoredCell } from '../tidb-rows.js'
-import { allColumns, kindCount } from './plan.js'
-import type { Column, Contents, Query, TableShape } from './plan.js'
+import { indexKey, keyDatum, rowKey, rowV1, rowV2, tableRange, type Cell as StoredCell } from '../tidb-rows.js'
+import { allColumns, kindCount, type Column, type Contents, type Query, type TableShape } from './plan.js'
 
 export type Cell = null | number | bigint | string
 export type Cells = Readonly<Record<Column, Cell>>

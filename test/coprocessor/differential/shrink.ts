@@ -1,7 +1,6 @@
 /** Reduces a failing plan to a few simple steps, and describes it. */
 import { isDeepStrictEqual } from 'node:util'
-import { shrinkSteps } from '../../shrink.js'
-import type { Failed } from '../../shrink.js'
+import { shrinkSteps, type Failed } from '../../shrink.js'
 import type { Ingest, Plan, Range, Read, Step, Write } from './plan.js'
 import type { Failure } from './run.js'
 

@@ -7,10 +7,8 @@ import { signatureNames } from '../../../src/coprocessor/tipb/signature-names.js
 import { selectSession } from '../../../src/coprocessor/types/context.js'
 import { MysqlType } from '../../../src/coprocessor/types/field-type.js'
 import { orderedInt } from '../tidb-rows.js'
-import { aggregateOf, columnTypes } from './plan.js'
-import type { Column, Query, Read } from './plan.js'
-import { columnIdOf, indexId, textOf } from './rows.js'
-import type { Cell, Table } from './rows.js'
+import { aggregateOf, columnTypes, type Column, type Query, type Read } from './plan.js'
+import { columnIdOf, indexId, textOf, type Cell, type Table } from './rows.js'
 
 type Type = (typeof columnTypes)[Column]
 
@@ -157,7 +155,8 @@ function decodeColumns(types: readonly Type[], data: Buffer): Cell[][] {
   let at = 0
   for (const type of rows.length === 0 ? [] : types) {
     const bitmapBytes = data.readUInt32LE(at + 4) === 0 ? 0 : (rows.length + 7) >> 3
-    const [bitmap, words] = [at + 8, at + 8 + bitmapBytes]
+    const bitmap = at + 8
+    const words = at + 8 + bitmapBytes
     const textAt = (row: number): number => words + 8 * (rows.length + 1) + data.readUInt32LE(words + 8 * row)
     rows.forEach((cells, row) => {
       if (bitmapBytes > 0 && (data[bitmap + (row >> 3)]! & (1 << (row & 7))) === 0) cells.push(null)

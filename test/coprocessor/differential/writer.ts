@@ -1,18 +1,13 @@
 /** Changes tables through the gateway, as TiDB and its import tools do, and makes the same changes in the model. */
 import { randomBytes } from 'node:crypto'
 import type * as importpb from '../../../src/kvproto/generated/import_sstpb.js'
-import { Op } from '../../../src/kvproto/generated/kvrpcpb.js'
-import type { Context } from '../../../src/kvproto/generated/kvrpcpb.js'
-import { codecOf } from '../../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../../src/kvproto/proto-codec.js'
+import { Op, type Context } from '../../../src/kvproto/generated/kvrpcpb.js'
+import { codecOf, type Sent } from '../../../src/kvproto/proto-codec.js'
 import { answersOf } from '../../gateway/grpc-client.js'
-import { checkNoError, clip } from './gateway.js'
-import type { Gateway } from './gateway.js'
+import { checkNoError, clip, type Gateway } from './gateway.js'
 import type { TableModel } from './model.js'
-import { numbersIn } from './plan.js'
-import type { Ingest, Range, Write } from './plan.js'
-import { bytesOf, indexValue } from './rows.js'
-import type { Row } from './rows.js'
+import { numbersIn, type Ingest, type Range, type Write } from './plan.js'
+import { bytesOf, indexValue, type Row } from './rows.js'
 import type { Timeline } from './timeline.js'
 
 interface Mutation {

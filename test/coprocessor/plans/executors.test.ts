@@ -6,15 +6,12 @@ import type { Aggregate, Plan, Step } from '../../../src/coprocessor/plan/plan.j
 import type { TaskEnvironment } from '../../../src/coprocessor/plan/task.js'
 import { selectSession } from '../../../src/coprocessor/types/context.js'
 import { Decimal } from '../../../src/coprocessor/types/decimal.js'
-import { MysqlType, fieldType } from '../../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
-import { int64Max, uint64Max } from '../../../src/coprocessor/types/values.js'
-import type { Value } from '../../../src/coprocessor/types/values.js'
+import { MysqlType, fieldType, type FieldType } from '../../../src/coprocessor/types/field-type.js'
+import { int64Max, uint64Max, type Value } from '../../../src/coprocessor/types/values.js'
 import { fc } from '../../fast-check.js'
 import { rounds } from '../../long.js'
 import { call, column, int, types } from '../evaluate.js'
-import { ArraySource, environmentOf, finish } from './kit.js'
-import type { Row } from './kit.js'
+import { ArraySource, environmentOf, finish, type Row } from './kit.js'
 
 interface Options extends Partial<TaskEnvironment> {
   readonly batchRows?: number
@@ -82,7 +79,9 @@ const limit = (rows: number, partitionBy: readonly Expression[] = []): Step => (
   limit: rows,
   partitionBy,
 })
-const [a, b, c] = [column(0, types.int), column(1, types.int), column(2, types.int)]
+const a = column(0, types.int)
+const b = column(1, types.int)
+const c = column(2, types.int)
 const ints = [types.int, types.int, types.int]
 
 t.test('unsigned values above 2^63 are the largest', t => {

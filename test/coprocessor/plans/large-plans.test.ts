@@ -10,10 +10,10 @@ import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
 import { fc } from '../../fast-check.js'
 import { isLong, rounds } from '../../long.js'
 import { call, column, int, literal, text, types } from '../evaluate.js'
-import { ArraySource, dagRequest, environmentOf, Fields, finish, run } from './kit.js'
-import type { Row } from './kit.js'
+import { ArraySource, dagRequest, environmentOf, Fields, finish, run, type Row } from './kit.js'
 
-const [a, b] = [column(0, types.int), column(1, types.int)]
+const a = column(0, types.int)
+const b = column(1, types.int)
 const op = (name: string, ...args: Expression[]): Expression => call(name, types.int, ...args)
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 const filter = (conditions: readonly Expression[]): Step => ({ step: 'filter', conditions })
@@ -129,7 +129,8 @@ t.test('the steps above an aggregation or a top-n get batches that fit their vec
 
 t.test('a list of tuples selects the same rows as its general form', async t => {
   const caseless = { ...types.text, collation: -45 }
-  const [numbers, names] = [fc.constantFrom(0, 1, 11, -1, 2n ** 60n), fc.constantFrom('a', 'A', 'a ', 'b', '', '1')]
+  const numbers = fc.constantFrom(0, 1, 11, -1, 2n ** 60n)
+  const names = fc.constantFrom('a', 'A', 'a ', 'b', '', '1')
   const rows = fc.array(fc.tuple(fc.option(numbers), fc.option(names)), { minLength: 20, maxLength: 40 })
   const terms = fc.array(fc.tuple(fc.option(numbers, { freq: 100 }), names, fc.boolean()), {
     minLength: 16,

@@ -24,7 +24,8 @@ const rows = Array.from({ length: 12 }, (_, at) => [at, ['a', 'A', '7x', null][a
 /** Each choice changes the response to some plan. */
 function randomPlan(): Uint8Array {
   const string = { ...types.text, collation: pick([-46, -45]) }
-  const [number, name] = [column(0, types.int), column(1, string)]
+  const number = column(0, types.int)
+  const name = column(1, string)
   const expression = pick([
     call('PlusInt', types.int, number, int(pick([1, 2]))),
     call('EQString', { ...types.int, collation: string.collation }, name, text(pick(['a', 'A']), string)),
@@ -95,7 +96,8 @@ void t.test('a change of any byte of a cached plan is seen, also in memory that 
     for (let at = 0; at < plan.length; at++) {
       for (const bit of [1, 1, 0x40, 0x40]) {
         plan[at]! ^= bit
-        const [found, expected] = [attempt(() => plans.decode(plan)), attempt(() => decodeDagRequest(plan))]
+        const found = attempt(() => plans.decode(plan))
+        const expected = attempt(() => decodeDagRequest(plan))
         if (!isDeepStrictEqual(found, expected)) differences.push(Buffer.from(plan).toString('hex'))
       }
     }

@@ -6,13 +6,10 @@ import type { ConstantExpression, Expression } from '../../../src/coprocessor/pl
 import type { Step } from '../../../src/coprocessor/plan/plan.js'
 import type { TaskEnvironment } from '../../../src/coprocessor/plan/task.js'
 import { RequestType } from '../../../src/coprocessor/tipb/request.js'
-import { selectSession } from '../../../src/coprocessor/types/context.js'
-import type { Session } from '../../../src/coprocessor/types/context.js'
+import { selectSession, type Session } from '../../../src/coprocessor/types/context.js'
 import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
-import { column, Evaluator, int, types, withColumns } from '../evaluate.js'
-import type { Outcome } from '../evaluate.js'
-import { ArraySource, dagRequest, Fields, run } from './kit.js'
-import type { Row } from './kit.js'
+import { column, Evaluator, int, types, withColumns, type Outcome } from '../evaluate.js'
+import { ArraySource, dagRequest, Fields, run, type Row } from './kit.js'
 
 export interface Query {
   readonly schema: readonly FieldType[]
@@ -102,7 +99,8 @@ export class PlanEvaluator extends Evaluator {
         literals,
         each => !keepsConstants || literals.length === 0 || !staysConstant(each),
       )
-      const [schema, row] = [literals.map(({ type }) => type), literals.map(({ value }) => value)]
+      const schema = literals.map(({ type }) => type)
+      const row = literals.map(({ value }) => value)
       const nulls = row.map(() => null)
       this.checkPlans(overColumns, schema, [nulls, row, nulls], session)
       if (keepsConstants)
@@ -120,7 +118,8 @@ export class PlanEvaluator extends Evaluator {
     names = Object.keys(positions),
   ): void {
     const { values, error, warnings } = this.rows(expression, schema, rows, { ...session, warningsMax: Infinity })
-    const [inputs, results] = [rows.map((row, id) => [...row, id]), values.map((value, id) => [value, id])]
+    const inputs = rows.map((row, id) => [...row, id])
+    const results = values.map((value, id) => [value, id])
     for (const name of names) {
       const query = { schema: [...schema, types.int], ...positions[name]!(expression, schema.length), session }
       const reference = {

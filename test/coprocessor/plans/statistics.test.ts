@@ -6,8 +6,7 @@ import { hashOf } from '../../../src/coprocessor/statistics/murmur3.js'
 import { MessageWriter } from '../../../src/coprocessor/tipb/message-writer.js'
 import { RequestType } from '../../../src/coprocessor/tipb/request.js'
 import { types } from '../evaluate.js'
-import { ArraySource, Fields, run, writeColumns } from './kit.js'
-import type { Row } from './kit.js'
+import { ArraySource, Fields, run, writeColumns, type Row } from './kit.js'
 
 const schema = [types.int, { ...types.text, collation: -45 }]
 

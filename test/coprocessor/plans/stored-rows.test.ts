@@ -13,8 +13,7 @@ import { RequestType } from '../../../src/coprocessor/tipb/request.js'
 import { SqlMode, selectSession } from '../../../src/coprocessor/types/context.js'
 import { Decimal } from '../../../src/coprocessor/types/decimal.js'
 import { DecodeError, PlanError } from '../../../src/coprocessor/types/errors.js'
-import { FieldFlag, MysqlType, fieldType } from '../../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
+import { FieldFlag, MysqlType, fieldType, type FieldType } from '../../../src/coprocessor/types/field-type.js'
 import { encodeJson } from '../../../src/coprocessor/types/json-codec.js'
 import { parseJson } from '../../../src/coprocessor/types/json-text.js'
 import { jsonOpaque } from '../../../src/coprocessor/types/json.js'
@@ -22,12 +21,9 @@ import { Time } from '../../../src/coprocessor/types/time.js'
 import { arrayOf, bytesOf, int64Max, uint64Max } from '../../../src/coprocessor/types/values.js'
 import { call, column, int, text, types } from '../evaluate.js'
 import { latest, ScanBed } from '../scan/kit.js'
-import { bytes, indexKey, rowKey, rowV1, rowV2, tableRange, valueDatum } from '../tidb-rows.js'
-import type { Cell } from '../tidb-rows.js'
-import { ArraySource, dagRequest, run } from './kit.js'
-import type { Row } from './kit.js'
-import { encodings, respond, responseOf } from './plan-evaluator.js'
-import type { Response } from './plan-evaluator.js'
+import { bytes, indexKey, rowKey, rowV1, rowV2, tableRange, valueDatum, type Cell } from '../tidb-rows.js'
+import { ArraySource, dagRequest, run, type Row } from './kit.js'
+import { encodings, respond, responseOf, type Response } from './plan-evaluator.js'
 
 const bed = new ScanBed()
 const memory = new BatchMemoryPool()
@@ -66,7 +62,8 @@ function query(
   session = selectSession,
 ): Response {
   const { start, end } = tableRange(id)
-  const [snapshot, ranges] = [bed.engine.snapshot(), packRanges([KeyCodec.unprefixed.engineRange(start, end)])]
+  const snapshot = bed.engine.snapshot()
+  const ranges = packRanges([KeyCodec.unprefixed.engineRange(start, end)])
   const reader = new SnapshotReader({
     engine: bed.engine.handle,
     snapshot: snapshot.id,
@@ -164,7 +161,8 @@ void t.test('a stored TIMESTAMP follows the history of a named zone, but not of 
 })
 
 void t.test('a stored DATETIME in an overlap ignores the zones of the session and of the store', async t => {
-  const [type, zone] = [timeType(MysqlType.datetime), process.env['TZ']]
+  const type = timeType(MysqlType.datetime)
+  const zone = process.env['TZ']
   t.teardown(() => {
     if (zone === undefined) delete process.env['TZ']
     else process.env['TZ'] = zone
@@ -182,7 +180,8 @@ void t.test('dates with a zero month or day are found, sorted and grouped', asyn
     [1890, 5, 0],
     [2010, 0, 1],
   ].map(([year, month, day]) => new Time(year!, month!, day!, 0, 0, 0, 0, type.type, 0))
-  const [table, date] = [oneColumn(type, [recent!, zero!, old!, recent!].map(packed)), column(0, type)]
+  const table = oneColumn(type, [recent!, zero!, old!, recent!].map(packed))
+  const date = column(0, type)
   const session = { ...selectSession, sqlMode: SqlMode.allowInvalidDates }
   const parts = select(...['Year', 'Month', 'DayOfMonth'].map(name => call(name, types.int, date)))
   t.same(
@@ -330,7 +329,8 @@ void t.test('trailing spaces count for = and IN only under a collation without p
     [46, 1],
   ] as const) {
     const type = { ...types.text, collation }
-    const [table, value] = [oneColumn(type, ['a', 'a ', 'a  ']), column(0, type)]
+    const table = oneColumn(type, ['a', 'a ', 'a  '])
+    const value = column(0, type)
     for (const [name, ...rest] of [
       ['EQString', 'a'],
       ['InString', 'b', 'a'],
@@ -350,7 +350,8 @@ void t.test('trailing spaces count for = and IN only under a collation without p
 
 void t.test('a BIT is a number in IN and SUM, and bytes in CONCAT and in the response', async t => {
   const type = fieldType(MysqlType.bit, { length: 16, flags: FieldFlag.unsigned })
-  const [bits, added] = [column(0, type), 0b1100110111001]
+  const bits = column(0, type)
+  const added = 0b1100110111001
   const table = store(tableScan([stored(1, type, bytesOf(valueDatum({ unsigned: BigInt(added) })))]), id =>
     [{ 1: { unsigned: 0n } }, { 1: { unsigned: 0x4142n } }, {}].map((cells, handle) => [
       rowKey(id, handle),

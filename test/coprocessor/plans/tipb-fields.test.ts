@@ -3,11 +3,9 @@ import t from 'tap'
 import type { Step } from '../../../src/coprocessor/plan/plan.js'
 import { MessageWriter } from '../../../src/coprocessor/tipb/message-writer.js'
 import { RequestType } from '../../../src/coprocessor/tipb/request.js'
-import { int64Max, uint64Max } from '../../../src/coprocessor/types/values.js'
-import type { Int } from '../../../src/coprocessor/types/values.js'
+import { int64Max, uint64Max, type Int } from '../../../src/coprocessor/types/values.js'
 import { call, column, int, types } from '../evaluate.js'
-import { ArraySource, dagRequest, Fields, run, writeColumns, writeExpression } from './kit.js'
-import type { Row } from './kit.js'
+import { ArraySource, dagRequest, Fields, run, writeColumns, writeExpression, type Row } from './kit.js'
 
 type Write = (out: MessageWriter) => unknown
 

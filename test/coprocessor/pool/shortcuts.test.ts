@@ -73,7 +73,9 @@ t.teardown(async () => {
 })
 
 const columns = [types.int, types.text, types.int]
-const [id, name, group] = [column(0, types.int), column(1, types.text), column(2, types.int)]
+const id = column(0, types.int)
+const name = column(1, types.text)
+const group = column(2, types.int)
 const stepLists: Step[][] = [
   [],
   [{ step: 'projection', expressions: [name, id, name] }],

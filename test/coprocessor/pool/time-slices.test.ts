@@ -1,7 +1,6 @@
 /** How a worker divides its time, with tasks that take virtual time. */
 import t from 'tap'
-import { usualClaim } from '../../../src/common/flow/claim.js'
-import type { Claim } from '../../../src/common/flow/claim.js'
+import { usualClaim, type Claim } from '../../../src/common/flow/claim.js'
 import { TimeSlices } from '../../../src/coprocessor/pool/time-slices.js'
 
 /** Sessions that each start a task when their last one has ended. */

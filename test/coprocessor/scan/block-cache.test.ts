@@ -1,6 +1,5 @@
 /** Scans with TiKV's `not_fill_cache` leave RocksDB's block cache as it is. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import type { TableScan } from '../../../src/coprocessor/plan/scan.js'

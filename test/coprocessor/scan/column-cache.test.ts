@@ -1,6 +1,5 @@
 // What a scan reads from RocksDB after a write, in batches. Every cached scan is compared with an uncached one.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { ts } from '../../../src/common/ids.js'
 import type { KeyRange } from '../../../src/common/keys/key-range.js'
@@ -19,10 +18,8 @@ import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { flushed, ingest, sealed } from '../../engine/helpers.js'
 import { seededRandom } from '../../raft/random.js'
 import { seed } from '../../seed.js'
-import { indexKey, rowKey, rowV2 } from '../tidb-rows.js'
-import type { Cells } from '../tidb-rows.js'
-import { after, latest, ScanBed } from './kit.js'
-import type { Scanned, ScanOptions } from './kit.js'
+import { indexKey, rowKey, rowV2, type Cells } from '../tidb-rows.js'
+import { after, latest, ScanBed, type Scanned, type ScanOptions } from './kit.js'
 
 const bed = new ScanBed()
 t.teardown(() => bed.close())
@@ -81,7 +78,8 @@ class Table {
 
   /** New versions of the rows, or Delete records. */
   records(handles: readonly number[], type: WriteType = WriteType.Put): BatchWriter {
-    const [batch, now] = [new BatchWriter(), ++this.#now]
+    const batch = new BatchWriter()
+    const now = ++this.#now
     for (const handle of handles) {
       const value = type === WriteType.Put ? rowV2({ 1: handle, 2: `written at ${now}` }) : undefined
       const record = encodeWrite(newWrite(type, ts(now - 1n), value, unknownChange, 0n))
@@ -185,7 +183,8 @@ void t.test('repeated inserts leave no trail of small batches', async t => {
 
 void t.test('parts of a cached range hit, as after a split, and so does their union after a merge', async t => {
   const table = new Table(t)
-  const [left, right] = [table.range(0, 1_500 * stride + 1), table.range(1_500 * stride + 1)]
+  const left = table.range(0, 1_500 * stride + 1)
+  const right = table.range(1_500 * stride + 1)
   for (const range of [left, right]) await table.misses({ ranges: [range] })
   t.equal(await table.misses({ ranges: [table.range(0)] }), 0)
   t.equal(await table.misses({ ranges: [table.range(5, 700 * stride), table.range(900 * stride, 4_000_001)] }), 0)

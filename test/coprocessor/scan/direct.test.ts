@@ -1,8 +1,7 @@
 // A scan that parses table files itself (native/mvcc/direct_rows.h) returns what RocksDB's iterator returns.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import type { Random } from '../../../src/common/env.js'
@@ -17,8 +16,7 @@ import { bytesOf } from '../../../src/coprocessor/types/values.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { engineKnobs } from '../../../src/engine/engine-knobs.js'
-import { tableReads } from '../../../src/engine/rocks-engine.js'
-import type { RocksEngineOptions } from '../../../src/engine/rocks-engine.js'
+import { tableReads, type RocksEngineOptions } from '../../../src/engine/rocks-engine.js'
 import { compressions } from '../../../src/engine/table-layout.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
@@ -30,13 +28,11 @@ import { waitFor } from '../../../src/verify/waiting.js'
 import { flushed, ingested, nextTurn } from '../../engine/helpers.js'
 import { testRing } from '../../engine/test-keys.js'
 import { rounds } from '../../long.js'
-import { randomHistory, randomReadAt, recordsOf } from '../../mvcc/random-mvcc.js'
-import type { HistoryRecord } from '../../mvcc/random-mvcc.js'
+import { randomHistory, randomReadAt, recordsOf, type HistoryRecord } from '../../mvcc/random-mvcc.js'
 import { seededRandom } from '../../raft/random.js'
 import { seed } from '../../seed.js'
 import { rowKey, rowV2 } from '../tidb-rows.js'
-import { latest, ScanBed } from './kit.js'
-import type { Scanned, ScanOptions, Snapshot } from './kit.js'
+import { latest, ScanBed, type Scanned, type ScanOptions, type Snapshot } from './kit.js'
 
 const rowCount = 600
 /** A length from 128 takes two bytes in a table's entry. */
@@ -150,7 +146,8 @@ async function change(bed: ScanBed, random: Random, name: string): Promise<void>
 void t.test('random writes, tombstones, ingests, flushes and compactions, read at old and new snapshots', async t => {
   const random = seededRandom(seed)
   const differences: unknown[] = []
-  let [versions, directMoves] = [0, 0]
+  let versions = 0
+  let directMoves = 0
   for (let round = 0; round < rounds(3, 300) && differences.length === 0; round++) {
     const write = compressions[round % compressions.length]!
     const bed = new ScanBed({
@@ -172,7 +169,8 @@ void t.test('random writes, tombstones, ingests, flushes and compactions, read a
       for (const snapshot of [snapshots.at(-1)!, snapshots[random.below(snapshots.length - 1)]!]) {
         const stepsMax = [3, 12, 60][random.below(3)]!
         const scanned = await scan(bed, { ranges, snapshot, stepsMax, at: { ...at, isOnce: random.below(4) === 0 } })
-        const [found, expected] = [linesOf(scanned), reference(snapshot, ranges, at)]
+        const found = linesOf(scanned)
+        const expected = reference(snapshot, ranges, at)
         const line = [...expected, undefined].findIndex((one, index) => one !== found[index])
         if (line >= 0) differences.push({ round, step, found: found[line], expected: expected[line] })
         versions += scanned.source.statistics.versions

@@ -12,12 +12,10 @@ import { readPage } from '../../../src/coprocessor/scan/row-pages.js'
 import { ScanSource } from '../../../src/coprocessor/scan/row-source.js'
 import { SnapshotReader } from '../../../src/coprocessor/scan/snapshot-reader.js'
 import type { BatchSummary } from '../../../src/coprocessor/scan/summary.js'
-import { Context, selectSession } from '../../../src/coprocessor/types/context.js'
-import type { Session } from '../../../src/coprocessor/types/context.js'
+import { Context, selectSession, type Session } from '../../../src/coprocessor/types/context.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
-import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
-import type { RocksEngine, RocksEngineOptions } from '../../../src/engine/rocks-engine.js'
+import { openRocksEngine, type RocksEngine, type RocksEngineOptions } from '../../../src/engine/rocks-engine.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
 import type { ReadAt } from '../../../src/mvcc/read.js'
@@ -107,7 +105,8 @@ export class ScanBed {
   async scan(scan: Scan, options: ScanOptions): Promise<Scanned> {
     const { at = latest, codec = KeyCodec.unprefixed, rowsMax = 1_024, session = selectSession } = options
     const snapshot = options.snapshot ?? this.engine.snapshot()
-    const [ranges, descending] = [packRanges(options.ranges), isDescending(scan)]
+    const ranges = packRanges(options.ranges)
+    const descending = isDescending(scan)
     options.meanwhile?.()
     const reader =
       options.reader === 'pages'

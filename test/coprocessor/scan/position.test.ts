@@ -91,11 +91,13 @@ for (const descending of [false, true]) {
 
   void t.test(`${direction}: a position that moves back fails the scan`, async t => {
     const { key, whole } = tableOf([1, 1, 1, 1])
-    const [snapshot, memory] = [bed.engine.snapshot(), new BatchMemory(2)]
+    const snapshot = bed.engine.snapshot()
+    const memory = new BatchMemory(2)
     t.teardown(() => {
       snapshot.release()
     })
-    const [ranges, columns] = [packRanges([whole]), columnListOf(scan, KeyCodec.unprefixed.layout)]
+    const ranges = packRanges([whole])
+    const columns = columnListOf(scan, KeyCodec.unprefixed.layout)
     const read = { engine: bed.engine.handle, snapshot: snapshot.id, at: latest, ranges, descending }
     const reader = new SnapshotReader({ ...read, cancelled: new Uint8Array(1) })
     const first = new Uint8Array(reader.read(columns, 1, memory).bytes)

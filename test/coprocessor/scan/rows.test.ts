@@ -6,8 +6,7 @@ import { selectSession } from '../../../src/coprocessor/types/context.js'
 import { encodeDecimal } from '../../../src/coprocessor/types/decimal-codec.js'
 import { decimalOf } from '../../../src/coprocessor/types/decimal-text.js'
 import { DecodeError } from '../../../src/coprocessor/types/errors.js'
-import { FieldFlag, fieldType, MysqlType as Type } from '../../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../../src/coprocessor/types/field-type.js'
+import { FieldFlag, fieldType, MysqlType as Type, type FieldType } from '../../../src/coprocessor/types/field-type.js'
 import { formatJson } from '../../../src/coprocessor/types/json-text.js'
 import { Json } from '../../../src/coprocessor/types/json.js'
 import { bytesOf } from '../../../src/coprocessor/types/values.js'
@@ -25,10 +24,9 @@ import {
   rowV2,
   tableRange,
   valueDatum,
+  type Cell,
 } from '../tidb-rows.js'
-import type { Cell } from '../tidb-rows.js'
-import { clientKey, ScanBed } from './kit.js'
-import type { Scanned, ScanOptions } from './kit.js'
+import { clientKey, ScanBed, type Scanned, type ScanOptions } from './kit.js'
 
 const bed = new ScanBed()
 t.teardown(() => bed.close())

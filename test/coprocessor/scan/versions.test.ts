@@ -17,13 +17,11 @@ import { scanKeys } from '../../../src/mvcc/reader.js'
 import { describeKeyError } from '../../../src/mvcc/text.js'
 import { flushed } from '../../engine/helpers.js'
 import { rounds } from '../../long.js'
-import { randomHistory, randomReadAt, recordsOf } from '../../mvcc/random-mvcc.js'
-import type { KeyHistory } from '../../mvcc/random-mvcc.js'
+import { randomHistory, randomReadAt, recordsOf, type KeyHistory } from '../../mvcc/random-mvcc.js'
 import { seededRandom } from '../../raft/random.js'
 import { seed } from '../../seed.js'
 import { rowKey, rowV2 } from '../tidb-rows.js'
-import { after, latest, ScanBed } from './kit.js'
-import type { Scanned } from './kit.js'
+import { after, latest, ScanBed, type Scanned } from './kit.js'
 
 const bed = new ScanBed()
 /** It keeps even batches of one row. */

@@ -5,17 +5,14 @@ import { physicalOf } from '../../../src/common/ids.js'
 import { stagedRowLimits } from '../../../src/meta/files/staged-rows.js'
 import { readTs, tsBytes } from '../../../src/common/keys/ts-codec.js'
 import type { StagedFile } from '../../../src/engine/api.js'
-import { readBatch } from '../../../src/engine/batch-writer.js'
-import type { BatchRecord } from '../../../src/engine/batch-writer.js'
+import { readBatch, type BatchRecord } from '../../../src/engine/batch-writer.js'
 import type { RocksEngine } from '../../../src/engine/rocks-engine.js'
-import { FileSetBuilder } from '../../../src/engine/sst-export.js'
-import type { BuiltFile } from '../../../src/engine/sst-export.js'
+import { FileSetBuilder, type BuiltFile } from '../../../src/engine/sst-export.js'
 import { longValueKey } from '../../../src/mvcc/gc.js'
 import { engineKeyOfVersion, userKey } from '../../../src/mvcc/keys.js'
 import { isDeleteRecord, shortValueOf } from '../../../src/mvcc/write.js'
 import { awaited } from '../helpers.js'
-import { find, rowsOf } from './model.js'
-import type { Rows } from './model.js'
+import { find, rowsOf, type Rows } from './model.js'
 import { compare, describeFound, describeRow } from './reads.js'
 import { keysPerRegion, rangeOf, tsOf } from './steps.js'
 
@@ -49,7 +46,8 @@ export async function checkedBackup(engine: RocksEngine, rows: Rows, spec: Backu
   let backup: Backup | undefined
   await compare(`an export at ${ts} since ${since}`, describeFound(region, found), async () => {
     const files = await exported(engine, spec)
-    const [values, records] = [await converted(engine, files, 'default'), await converted(engine, files, 'write')]
+    const values = await converted(engine, files, 'default')
+    const records = await converted(engine, files, 'write')
     backup = { rows: rowsOf(found, shortValueBytesMax), values, records }
     return [...readBatch(records)].map(record => describeRecord(record, [...readBatch(values)]))
   })
@@ -57,7 +55,8 @@ export async function checkedBackup(engine: RocksEngine, rows: Rows, spec: Backu
 }
 
 function describeRecord(record: BatchRecord, values: readonly BatchRecord[]): string {
-  const [valueKey, key] = [longValueKey(record), userKey(engineKeyOfVersion(record.key))]
+  const valueKey = longValueKey(record)
+  const key = userKey(engineKeyOfVersion(record.key))
   const commitTs = physicalOf(readTs(record.key, record.key.length - tsBytes))
   if (isDeleteRecord(record.value)) return describeRow(key, commitTs, 'deleted')
   const value = valueKey

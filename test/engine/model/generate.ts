@@ -1,8 +1,16 @@
 /** Draws a plan from a seed. Each seed has its own mix of steps, and each store its own schedule, so that rare orders are common somewhere. */
 import type { Random } from '../../../src/common/env.js'
 import { seededRandom } from '../../raft/random.js'
-import { keysPerRegion, regionCount, valueBytesMax } from './steps.js'
-import type { Changes, EngineShape, Plan, Step, StoreId } from './steps.js'
+import {
+  keysPerRegion,
+  regionCount,
+  valueBytesMax,
+  type Changes,
+  type EngineShape,
+  type Plan,
+  type Step,
+  type StoreId,
+} from './steps.js'
 
 const stores = [0, 1] as const
 const allKeys = { from: 0, to: regionCount * keysPerRegion }
@@ -111,7 +119,8 @@ class Generator {
 
   /** Enough Lock records on one key for a reader to follow their last-change pointer. */
   #lockRun(): Step[] {
-    const [replica, keys] = [this.#replica(), { [this.#random.below(this.#keyCount)]: 'lock' } as const]
+    const replica = this.#replica()
+    const keys = { [this.#random.below(this.#keyCount)]: 'lock' } as const
     return Array.from({ length: 9 }, () => ({ op: 'commit', ...replica, ts: (this.#now += 10), keys }))
   }
 
@@ -121,7 +130,9 @@ class Generator {
   }
 
   #backup(): Step {
-    const [replica, id, ts] = [this.#replica(), this.#backups.length, this.#past()]
+    const replica = this.#replica()
+    const id = this.#backups.length
+    const ts = this.#past()
     this.#backups.push({ id, region: replica.region })
     return { op: 'backup', ...replica, id, ts, since: this.#oneIn(5) ? this.#random.below(ts) : 0 }
   }

@@ -5,11 +5,9 @@ import { parseArgs } from 'node:util'
 import { runOnModelledDisk } from '../../../bench/harness/modelled-disk.js'
 import { tableReads } from '../../../src/engine/rocks-engine.js'
 import { planOf } from './generate.js'
-import { runPlan } from './run.js'
-import type { Counts } from './run.js'
+import { runPlan, type Counts } from './run.js'
 import { describeFailure, shrink } from './shrink.js'
-import { encryptedPlan, uncachedPlan } from './steps.js'
-import type { Plan } from './steps.js'
+import { encryptedPlan, uncachedPlan, type Plan } from './steps.js'
 
 const { values: flags } = parseArgs({
   options: {
@@ -34,7 +32,8 @@ async function replay(path: string): Promise<boolean> {
 
 async function runSeeds(from: number, seeds: number): Promise<boolean> {
   const counts: Counts = {}
-  let [passed, failed] = [0, 0]
+  let passed = 0
+  let failed = 0
   // The first interrupt ends the run after the current seed, with its summary.
   let end = from + seeds
   process.once('SIGINT', () => (end = 0))
@@ -63,7 +62,8 @@ async function runSeeds(from: number, seeds: number): Promise<boolean> {
   return failed === 0
 }
 
-const [from, seeds] = [Number(flags.from), Number(flags.seeds)]
+const from = Number(flags.from)
+const seeds = Number(flags.seeds)
 if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || from < 0 || seeds < 1 || from + seeds > 2 ** 32) {
   console.error('--from and --seeds are whole numbers whose sum is at most 2^32, such as --from 5000 --seeds 200')
   process.exit(2)

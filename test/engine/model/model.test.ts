@@ -5,11 +5,9 @@ import { runOnModelledDisk } from '../../../bench/harness/modelled-disk.js'
 import { rounds } from '../../long.js'
 import { seed as firstSeed } from '../../seed.js'
 import { planOf } from './generate.js'
-import { runPlan } from './run.js'
-import type { Failure } from './run.js'
+import { runPlan, type Failure } from './run.js'
 import { describeFailure, shrink } from './shrink.js'
-import { encryptedPlan } from './steps.js'
-import type { Plan } from './steps.js'
+import { encryptedPlan, type Plan } from './steps.js'
 
 t.test('random steps leave both engines equal to the model', async t => {
   for (let seed = firstSeed; seed < firstSeed + rounds(12, 200); seed++) {

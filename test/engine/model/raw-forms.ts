@@ -3,8 +3,15 @@ import { deepStrictEqual } from 'node:assert'
 import { PackedKeys } from '../../../src/common/encoding/packed-keys.js'
 import type { Random } from '../../../src/common/env.js'
 import type { KeyRange } from '../../../src/common/keys/key-range.js'
-import { Cf, wholeValue } from '../../../src/engine/api.js'
-import type { EngineReader, Hot, ReadDone, ScanPage, ValuesPage } from '../../../src/engine/api.js'
+import {
+  Cf,
+  wholeValue,
+  type EngineReader,
+  type Hot,
+  type ReadDone,
+  type ScanPage,
+  type ValuesPage,
+} from '../../../src/engine/api.js'
 import { awaited } from '../helpers.js'
 
 const bytesMax = 1 << 30

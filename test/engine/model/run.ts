@@ -11,19 +11,25 @@ import { DrawnKnobs } from '../../../src/sim/drawn-knobs.js'
 import { recordsOf } from '../../../src/txn/direct-ingest.js'
 import { seededRandom } from '../../raft/random.js'
 import { flushed } from '../helpers.js'
-import { checkedBackup } from './backups.js'
-import type { Backup } from './backups.js'
+import { checkedBackup, type Backup } from './backups.js'
 import { CachedScans } from './cached-scans.js'
 import * as model from './model.js'
 import type { Rows } from './model.js'
-import { checkReads, readTimes } from './reads.js'
-import type { Expected } from './reads.js'
-import { entriesOf, keyOf, rangeOf, regionCount, tsOf, valueOf } from './steps.js'
-import type { Changes, Plan, Proposal, Step } from './steps.js'
-import { deleteRows, Store } from './store.js'
-import type { Entry, Pin } from './store.js'
-import { outcomeRecords, prewriteRecords } from './transactions.js'
-import type { Txn } from './transactions.js'
+import { checkReads, readTimes, type Expected } from './reads.js'
+import {
+  entriesOf,
+  keyOf,
+  rangeOf,
+  regionCount,
+  tsOf,
+  valueOf,
+  type Changes,
+  type Plan,
+  type Proposal,
+  type Step,
+} from './steps.js'
+import { deleteRows, Store, type Entry, type Pin } from './store.js'
+import { outcomeRecords, prewriteRecords, type Txn } from './transactions.js'
 
 type Ingest = Extract<Proposal, { op: 'import' | 'restore' }>
 
@@ -108,7 +114,8 @@ class Cluster {
   }
 
   async run(step: Step): Promise<void> {
-    const [store, other] = [this.#stores[step.store]!, this.#stores[1 - step.store]!]
+    const store = this.#stores[step.store]!
+    const other = this.#stores[1 - step.store]!
     switch (step.op) {
       case 'safePoint':
         return store.learnSafePoint(step.ts)
@@ -166,7 +173,8 @@ class Cluster {
    * stands for a scan that races with these steps. It may find ranges from newer snapshots, and leave its own for them.
    */
   async readBetween(id: number, region: number): Promise<void> {
-    const [store, random] = [this.#stores[id]!, this.#random]
+    const store = this.#stores[id]!
+    const random = this.#random
     const oneTime = (all: number[]): number[] => [random.below(2) === 0 ? Infinity : all[random.below(all.length)]!]
     const action = random.below(6)
     if (action === 0 && store.pin !== undefined) {
@@ -212,7 +220,8 @@ class Cluster {
         return await this.#write(leader, region, records, { rows: model.deleteRange(rows, step.from, step.to) })
       }
       case 'backup': {
-        const [ts, since] = [Math.max(step.ts, leader.safePoint), step.since && Math.max(step.since, leader.safePoint)]
+        const ts = Math.max(step.ts, leader.safePoint)
+        const since = step.since && Math.max(step.since, leader.safePoint)
         const backup = await checkedBackup(leader.engine, rows, { region, ts, since })
         this.#count('exports')
         if (backup !== undefined) this.#backups.set(step.id, backup)

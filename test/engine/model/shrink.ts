@@ -1,8 +1,7 @@
 /** Reduces a failing plan to a few steps. */
 import { shrinkSteps } from '../../shrink.js'
 import type { Failure } from './run.js'
-import { entriesOf } from './steps.js'
-import type { Plan, Step } from './steps.js'
+import { entriesOf, type Plan, type Step } from './steps.js'
 
 export interface Failed {
   readonly plan: Plan

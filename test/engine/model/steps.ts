@@ -2,8 +2,7 @@
  * The steps of the engine's model test, as plain data. Every subsequence of a plan is a valid plan, which is what makes shrinking simple: a
  * step has its own timestamp, and does nothing if what it needs is missing.
  */
-import type { Ts } from '../../../src/common/ids.js'
-import { composeTs } from '../../../src/common/ids.js'
+import { type Ts, composeTs } from '../../../src/common/ids.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { seededRandom } from '../../raft/random.js'
 

@@ -7,11 +7,9 @@ import { ConcurrencyManager } from '../../../src/mvcc/concurrency-manager.js'
 import { packedPrefetch } from '../../../src/mvcc/packed-read.js'
 import { batchRollback } from '../../../src/txn/actions/cleanup.js'
 import { commit } from '../../../src/txn/actions/commit.js'
-import { decide } from '../../../src/txn/actions/decide.js'
-import type { Action } from '../../../src/txn/actions/decide.js'
+import { decide, type Action } from '../../../src/txn/actions/decide.js'
 import { prewrite } from '../../../src/txn/actions/prewrite.js'
-import { entriesOf, keyOf, tsOf, valueOf } from './steps.js'
-import type { Proposal } from './steps.js'
+import { entriesOf, keyOf, tsOf, valueOf, type Proposal } from './steps.js'
 
 export type Txn = Extract<Proposal, { op: 'commit' | 'rollback' }>
 

@@ -1,16 +1,13 @@
 // The gateway's side of the change feed, over HTTP/2, on a scripted change stream.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import type { ServerError } from '../../../src/common/errors.js'
 import { peerId, regionId, storeId, ts } from '../../../src/common/ids.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
-import { defaultFeedLimits, FeedConsumers } from '../../../src/gateway/cdc/feed-consumers.js'
-import type { FeedLimits } from '../../../src/gateway/cdc/feed-consumers.js'
+import { defaultFeedLimits, FeedConsumers, type FeedLimits } from '../../../src/gateway/cdc/feed-consumers.js'
 import { responseBytesMax } from '../../../src/gateway/cdc/feed-output.js'
-import { addFeedService } from '../../../src/gateway/cdc/feed-service.js'
-import type { FeedServiceOptions } from '../../../src/gateway/cdc/feed-service.js'
+import { addFeedService, type FeedServiceOptions } from '../../../src/gateway/cdc/feed-service.js'
 import { KvAPI, LogType, OpType } from '../../../src/kvproto/generated/cdcpb.js'
 import { Status } from '../../../src/gateway/grpc/call.js'
 import { GrpcServer } from '../../../src/gateway/grpc/grpc-server.js'
@@ -25,8 +22,7 @@ import type {
   Subscription,
 } from '../../../src/txn/stream/api.js'
 import { framed, listen, RawGrpc, testEnv, until } from '../raw-grpc.js'
-import { bytes, FeedClient, multiplexed, text } from './feed-client.js'
-import type { FeedRequest } from './feed-client.js'
+import { bytes, FeedClient, multiplexed, text, type FeedRequest } from './feed-client.js'
 
 type Scripted = Subscription<unknown> & { readonly request: SubscribeRequest }
 
@@ -90,7 +86,8 @@ async function start(t: Test, view: Partial<FeedServiceOptions> = { v1Keys: v1 }
     headers?: Record<string, string>,
     grpc = new RawGrpc(t, address),
   ) => {
-    const [client, at] = [new FeedClient(grpc, headers), sessions.length]
+    const client = new FeedClient(grpc, headers)
+    const at = sessions.length
     client.send(...requests)
     await until(() => sessions[at]?.open.size === requests.length)
     const session = sessions[at]!
@@ -179,7 +176,8 @@ t.test("txn_source drops backfills always, and TiCDC's own writes with filter_lo
 
 t.test('the bounds of a request are decoded, and those of a Java client are not widened', async t => {
   const { subscribe } = await start(t)
-  const [start1, end1] = [bytes('t\x80\0\0\0\0\0\0\xfd_r'), bytes('t\x80\0\0\0\0\0\0\xfd_s')]
+  const start1 = bytes('t\x80\0\0\0\0\0\0\xfd_r')
+  const end1 = bytes('t\x80\0\0\0\0\0\0\xfd_s')
   const table = KeyCodec.v1.engineRange(start1, end1)
   const cases = [
     [{ header, startKey: encodeBytes(start1), endKey: encodeBytes(end1) }, table],
@@ -367,7 +365,8 @@ t.test('a range without a key in its region gets only progress', async t => {
 
 t.test('an exception ends only its own call', async t => {
   const { subscribe, errors } = await start(t)
-  const [broken, other] = [await subscribe([{ header, regionId: 1n }]), await subscribe([{ header, regionId: 1n }])]
+  const broken = await subscribe([{ header, regionId: 1n }])
+  const other = await subscribe([{ header, regionId: 1n }])
   broken.consumer.onChanges(broken.all[0]!, [change('', { engineKey: bytes('not encoded') })])
   t.equal((await broken.client.untilEnded()).code, Status.INTERNAL)
   t.same([errors.length, broken.session.open.size, other.session.open.size], [1, 0, 1])
@@ -443,8 +442,10 @@ t.test('a stream that is full again after every resume still sends its resolved 
 
 t.test('the streams of a connection share a limit of unread bytes', async t => {
   const { subscribe, dial } = await start(t, undefined, { connectionBytesMax: 300_000 })
-  const [grpc, request] = [dial(), [{ header, regionId: 1n }]]
-  const [first, second] = [await subscribe(request, undefined, grpc), await subscribe(request, undefined, grpc)]
+  const grpc = dial()
+  const request = [{ header, regionId: 1n }]
+  const first = await subscribe(request, undefined, grpc)
+  const second = await subscribe(request, undefined, grpc)
   const elsewhere = await subscribe(request)
   first.client.stream.pause()
   first.consumer.onChanges(first.all[0]!, [change('a', { value: Buffer.alloc(400_000) })])

@@ -1,11 +1,14 @@
 /** One call of the change feed over HTTP/2, with all that it has received. */
 import type { ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
-import { LogType } from '../../../src/kvproto/generated/cdcpb.js'
-import type { ChangeDataEvent, ChangeDataRequest, Event, Row } from '../../../src/kvproto/generated/cdcpb.js'
-import { codecOf } from '../../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../../src/kvproto/proto-codec.js'
-import { framed, until } from '../raw-grpc.js'
-import type { RawGrpc } from '../raw-grpc.js'
+import {
+  LogType,
+  type ChangeDataEvent,
+  type ChangeDataRequest,
+  type Event,
+  type Row,
+} from '../../../src/kvproto/generated/cdcpb.js'
+import { codecOf, type Sent } from '../../../src/kvproto/proto-codec.js'
+import { framed, until, type RawGrpc } from '../raw-grpc.js'
 
 const requests = codecOf<ChangeDataRequest>('cdcpb.ChangeDataRequest')
 const responses = codecOf<ChangeDataEvent>('cdcpb.ChangeDataEvent')

@@ -9,8 +9,7 @@ import { startCluster } from '../../../src/server/cluster.js'
 import { karst } from '../../cli/kit.js'
 import { GrpcClient } from '../grpc-client.js'
 import { RawGrpc, until } from '../raw-grpc.js'
-import { bytes, FeedClient, multiplexed, text } from './feed-client.js'
-import type { FeedRequest } from './feed-client.js'
+import { bytes, FeedClient, multiplexed, text, type FeedRequest } from './feed-client.js'
 
 const anyPort = '127.0.0.1:0'
 const cluster = await startCluster({
@@ -18,10 +17,12 @@ const cluster = await startCluster({
   storeConfig: { 'server.grpc-addr': anyPort, 'raftstore.pd-store-heartbeat-tick-interval': '200ms' },
   pdConfig: { 'grpc-addr': anyPort },
 })
-const [store, native] = [cluster.stores[0]!, cluster.client()]
+const store = cluster.stores[0]!
+const native = cluster.client()
 const pd = new GrpcClient<PDService>(cluster.pdAddresses[0]!, 'pdpb.PD')
 const tikv = new GrpcClient<TikvService>(store.standardGrpcAddress, 'tikvpb.Tikv')
-const [v1, v2] = [new RawGrpc(t, store.standardGrpcAddress), new RawGrpc(t, store.grpcAddress)]
+const v1 = new RawGrpc(t, store.standardGrpcAddress)
+const v2 = new RawGrpc(t, store.grpcAddress)
 t.teardown(async () => {
   for (const client of [pd, tikv]) client.close()
   await cluster.close()
@@ -40,7 +41,8 @@ function follow(grpc: RawGrpc, checkpointTs: bigint, more: FeedRequest = {}): Fe
 
 /** Commits one V1 key in two phases. @param value  undefined: a delete */
 async function commit(name: string, value: string | undefined, txnSource = 0n): Promise<readonly bigint[]> {
-  const [key, startVersion] = [bytes(name), await now()]
+  const key = bytes(name)
+  const startVersion = await now()
   const mutations = [value === undefined ? { key, op: Op.Del } : { key, value: bytes(value) }]
   const prewrite = { context: { ...context, txnSource }, mutations, primaryLock: key, startVersion, lockTtl: 60_000n }
   t.same((await tikv.call('KvPrewrite', prewrite)).errors, [])
@@ -84,7 +86,8 @@ await t.test('a region is followed until it splits and GC passes it', async t =>
     const toTs = await now()
     const javaRange = { header: { ticdcVersion: '5.0.0' }, startKey: bytes('tb'), endKey: bytes('tc') }
     const later = [follow(v1, fromTs), follow(v2, fromTs)] as const
-    const [looped, java] = [follow(v1, fromTs, { filterLoop: true }), follow(v1, fromTs, javaRange)]
+    const looped = follow(v1, fromTs, { filterLoop: true })
+    const java = follow(v1, fromTs, javaRange)
     const empty = follow(v1, fromTs, { startKey: encodeBytes(bytes('z')), endKey: encodeBytes(bytes('a')) })
     const all = [...live, ...later, looped, java, empty]
     for (const client of all) await client.untilResolved(toTs)

@@ -9,8 +9,7 @@ import type {
   WatchResponse,
   WatchService,
 } from '../../../src/kvproto/generated/etcdserverpb.js'
-import { codecOf } from '../../../src/kvproto/proto-codec.js'
-import type { Sent } from '../../../src/kvproto/proto-codec.js'
+import { codecOf, type Sent } from '../../../src/kvproto/proto-codec.js'
 import { answersOf, GrpcClient } from '../grpc-client.js'
 
 export const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
@@ -20,10 +19,8 @@ export const prefixed = (prefix: string): { key: Buffer; rangeEnd: Buffer } => (
   rangeEnd: bytes(`${prefix}\xff`),
 })
 
-const [requests, responses] = [
-  codecOf<WatchRequest>('etcdserverpb.WatchRequest'),
-  codecOf<WatchResponse>('etcdserverpb.WatchResponse'),
-]
+const requests = codecOf<WatchRequest>('etcdserverpb.WatchRequest')
+const responses = codecOf<WatchResponse>('etcdserverpb.WatchResponse')
 
 export class Watch {
   readonly #stream: ClientDuplexStream<Buffer, Buffer>

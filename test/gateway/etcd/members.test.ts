@@ -3,8 +3,12 @@ import { readFileSync } from 'node:fs'
 import t from 'tap'
 import type { Event } from '../../../src/kvproto/generated/etcdserverpb.js'
 import type { MetaStorageService } from '../../../src/kvproto/generated/meta_storagepb.js'
-import { ErrorType, EventType } from '../../../src/kvproto/generated/pdpb.js'
-import type { PDService, WatchGlobalConfigResponse } from '../../../src/kvproto/generated/pdpb.js'
+import {
+  ErrorType,
+  EventType,
+  type PDService,
+  type WatchGlobalConfigResponse,
+} from '../../../src/kvproto/generated/pdpb.js'
 import type {
   ResourceManagerService,
   TokenBucketsRequest,
@@ -26,7 +30,8 @@ const leaderAt = async (of = cluster): Promise<number> =>
   )
 const clients = cluster.pdAddresses.map(address => new EtcdClient(address))
 const followerAt = ((await leaderAt()) + 1) % 3
-const [follower, address] = [clients[followerAt]!, cluster.pdAddresses[followerAt]!]
+const follower = clients[followerAt]!
+const address = cluster.pdAddresses[followerAt]!
 const pd = new GrpcClient<PDService>(address, 'pdpb.PD')
 const meta = new GrpcClient<MetaStorageService>(address, 'meta_storagepb.MetaStorage')
 const groups = new GrpcClient<ResourceManagerService>(address, 'resource_manager.ResourceManager')
@@ -205,7 +210,8 @@ await t.test('writes that compact the history at once do not cancel a prompt wat
 await t.test('a lease, a watcher and an election survive the PD leader', async t => {
   const stoppedAt = await leaderAt()
   const [left, right] = clients.filter((_, at) => at !== stoppedAt) as [EtcdClient, EtcdClient]
-  const [first, second] = [await Contender.join(left, 'ddl/', 21n), await Contender.join(right, 'ddl/', 22n)]
+  const first = await Contender.join(left, 'ddl/', 21n)
+  const second = await Contender.join(right, 'ddl/', 22n)
   const elected = second.elected().then(() => right.get('ddl/21'))
   const watch = await right.watch(prefixed('seen/'))
   const revisions = [await left.put('seen/1', '')]

@@ -8,11 +8,9 @@ import { importBytesMax } from '../../../src/gateway/etcd/migrations/import-keys
 import { keepCopiesCurrent, revisionBytes, storedValue } from '../../../src/gateway/etcd/store-copies.js'
 import type { PutRequest, RangeRequest } from '../../../src/kvproto/generated/etcdserverpb.js'
 import { metadataKeyspace, MetadataStore } from '../../../src/gateway/pd/metadata-store.js'
-import { deleteKeys, etcdLimits, putKey } from '../../../src/pd/api.js'
-import type { EtcdMember } from '../../../src/pd/api.js'
+import { deleteKeys, etcdLimits, putKey, type EtcdMember } from '../../../src/pd/api.js'
 import { connectFrom } from '../../../src/sim/cluster/connect-from.js'
-import { play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { play, type Cluster } from '../../pd/cluster-kit.js'
 import { withDefaults } from '../messages.js'
 import { bytes, prefixed, text } from './etcd-client.js'
 
@@ -72,7 +70,8 @@ t.test('all old keys are imported, also if an import is interrupted', t =>
     await t.rejects(interrupted.get('a'), /interrupted/)
     t.equal(await interrupted.oldKeys(), written.size)
 
-    const [first, second] = [gatewayOf(cluster, 'pd-1'), gatewayOf(cluster, 'pd-2')]
+    const first = gatewayOf(cluster, 'pd-1')
+    const second = gatewayOf(cluster, 'pd-2')
     const [{ header }] = await Promise.all([first.put('new', '1'), second.put('other', '2')])
     t.ok(
       [...written.values()].every(([, revision]) => revision < header!.revision!),

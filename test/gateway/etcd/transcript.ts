@@ -10,8 +10,7 @@ import type {
 } from '../../../src/kvproto/generated/etcdserverpb.js'
 import type { Sent } from '../../../src/kvproto/proto-codec.js'
 import { seededRandom } from '../../../src/verify/random.js'
-import { bytes, Contender, prefixed, text } from './etcd-client.js'
-import type { EtcdClient } from './etcd-client.js'
+import { bytes, Contender, prefixed, text, type EtcdClient } from './etcd-client.js'
 
 /** etcd's sort is stable only for short lists. */
 const keys = ['a', 'a\0', 'ab', 'b', 'b/1', 'b/2', 'c', '\xff']
@@ -120,7 +119,8 @@ class Transcript {
   /** etcd crashes when a put keeps the value or lease of a key that its transaction has deleted, so none does both. */
   #txn(isNested: boolean, mayDelete = this.#chance(0.6)): Sent<TxnRequest> {
     const some = <T>(make: () => T): T[] => Array.from({ length: this.#pick([0, 1, 1, 2, 3]) }, make)
-    const [put, range] = [() => ({ requestPut: this.#put(!mayDelete) }), () => ({ requestRange: this.#range() })]
+    const put = () => ({ requestPut: this.#put(!mayDelete) })
+    const range = () => ({ requestRange: this.#range() })
     const op = (): Sent<RequestOp> =>
       this.#pick<() => Sent<RequestOp>>([
         put,
@@ -199,11 +199,9 @@ class Transcript {
 
   /** A put and a delete in the watched range mark the end, whichever kind of event is filtered out. */
   #watch(): Promise<void> {
-    const [key, filters, near] = [
-      this.#pick(keys),
-      this.#pick([[], [], [0], [1]]),
-      this.#pick([0n, this.#nearRevision()]),
-    ]
+    const key = this.#pick(keys)
+    const filters = this.#pick([[], [], [0], [1]])
+    const near = this.#pick([0n, this.#nearRevision()])
     // etcd before 3.5.16 loses a deletion at the compacted revision itself, at a time that varies.
     const startRevision = near === this.#compacted && near > 0n ? near + 1n : near > this.#revision ? 0n : near
     const range = this.#pick([{ key: bytes(key) }, prefixed(key), { key: bytes('\0'), rangeEnd: bytes('\0') }])
@@ -226,7 +224,9 @@ export async function randomTranscript(client: EtcdClient, seed: number, steps: 
 
 /** Five contenders. Leaders leave by resigning, by revocation and by expiry, and one contender leaves while it waits. */
 export async function electionTranscript(clients: readonly EtcdClient[]): Promise<string[]> {
-  const [client, lines, contenders] = [clients[0]!, [] as string[], [] as Contender[]]
+  const client = clients[0]!
+  const lines = [] as string[]
+  const contenders = [] as Contender[]
   const watch = await client.watch(prefixed('owner/'))
   for (const id of [15, 14, 13, 12, 11])
     contenders.push(await Contender.join(clients[id % clients.length]!, 'owner/', BigInt(id)))
@@ -259,7 +259,8 @@ export async function electionTranscript(clients: readonly EtcdClient[]): Promis
 
 /** Several watchers on one stream. */
 export async function watchStreamTranscript(client: EtcdClient): Promise<string[]> {
-  const [watch, lines] = [client.stream(), [] as string[]]
+  const watch = client.stream()
+  const lines = [] as string[]
   const key = bytes('w')
   const next = async (): Promise<void> => {
     lines.push(show({ ...(await watch.next()), header: undefined }))

@@ -1,10 +1,8 @@
 /** PD's HTTP API of a scripted cluster, without sockets. */
 import { toHex } from '../../../src/common/encoding/bytes.js'
 import type { Trust } from '../../../src/http/http-trust.js'
-import { bytesPage } from '../../../src/http/status-http.js'
-import type { StatusRequest } from '../../../src/http/status-http.js'
-import { engineKey } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { bytesPage, type StatusRequest } from '../../../src/http/status-http.js'
+import { engineKey, type Cluster } from '../../pd/cluster-kit.js'
 
 export interface Answer {
   readonly code: number

@@ -1,15 +1,15 @@
 /** The requests that pd-ctl v8.5 and PD's Go client send, to a member that follows, with the fields that they read and what they bring about. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { storeId } from '../../../src/common/ids.js'
 import { routeFor } from '../../../src/http/pd-api/api.js'
 import { pdRoutes } from '../../../src/http/routes.js'
-import { engineKey, play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { engineKey, play, type Cluster } from '../../pd/cluster-kit.js'
 import { escaped, hex, http, informed, requestOf } from './kit.js'
 
 const unasked = new Set(pdRoutes)
-const [size, time, duration] = [/^[\d.]+([KMGT]i)?B$/, /^\d{4}-.*Z$/, /^(\d+h)?(\d+m)?[\d.]+m?s$/]
+const size = /^[\d.]+([KMGT]i)?B$/
+const time = /^\d{4}-.*Z$/
+const duration = /^(\d+h)?(\d+m)?[\d.]+m?s$/
 /** The prefix of the raw keys of these tests, in hex or percent-encoded. */
 const keyPattern = /72%?00%?00%?00/
 const none = { length: 0 }
@@ -284,7 +284,8 @@ session('regions and their load', 3, async (ctl, cluster) => {
   for (const path of ['readflow', 'readquery'])
     await ctl(`region top ${path}`, `GET regions/${path}?limit=1`, only(right.id))
   await ctl('region topconfver', 'GET regions/confver', { count: 3 })
-  const [about10, about100k] = [/^(8|9|10|11)$/, /^(8|9|10)\d{4}$/]
+  const about10 = /^(8|9|10|11)$/
+  const about100k = /^(8|9|10)\d{4}$/
   const hot = (isLeader: boolean): object => ({
     regions_count: 1,
     statistics: [{ region_id: id, is_leader: isLeader, flow_bytes: about100k, flow_query: about10 }],
@@ -493,7 +494,8 @@ session('region label rules', 3, async (ctl, cluster) => {
     rule_type: 'key-range',
     data: [{ start_key: hex(start).toLowerCase(), end_key: '' }],
   })
-  const [table, partition] = [rule('schema/test/t', 'deny', 2, 'g'), rule('schema/test/t/p0', 'allow', 3, 'm')]
+  const table = rule('schema/test/t', 'deny', 2, 'g')
+  const partition = rule('schema/test/t/p0', 'allow', 3, 'm')
   await ctl('(ALTER TABLE ATTRIBUTES)', `POST config/region-label/rule ${JSON.stringify(table)}`)
   await ctl('(one)', 'GET config/region-label/rule/schema%2Ftest%2Ft', table)
   await ctl(

@@ -1,8 +1,7 @@
 import t from 'tap'
 import { toHex, utf8 } from '../../../src/common/encoding/bytes.js'
 import { putKey } from '../../../src/pd/api.js'
-import { play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { play, type Cluster } from '../../pd/cluster-kit.js'
 import { hex, http, informed, requestOf } from './kit.js'
 
 const rule = (id: string, label: object, start = '', end = '', more = {}): object => ({
@@ -17,10 +16,8 @@ const patch = (cluster: Cluster, change: object) =>
   http(cluster, `PATCH config/region-label/rules ${JSON.stringify(change)}`)
 const ids = async (cluster: Cluster): Promise<string[]> =>
   ((await http(cluster, 'GET config/region-label/rules')).json as { id: string }[]).map(({ id }) => id)
-const [noMerge, noSchedule] = [
-  { key: 'merge_option', value: 'deny' },
-  { key: 'schedule', value: 'deny' },
-]
+const noMerge = { key: 'merge_option', value: 'deny' }
+const noSchedule = { key: 'schedule', value: 'deny' }
 
 t.test('rules survive a leader change, expire, and are checked', t =>
   play(t, { members: 3, stores: 1 }, async cluster => {

@@ -5,8 +5,7 @@ import { join } from 'node:path'
 import { tidbCacheName } from '#scripts/install/tidb.mjs'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
 import { prefixes } from './load.js'
-import { run } from './machines.js'
-import type { Machine } from './machines.js'
+import { run, type Machine } from './machines.js'
 import { openPorts, sqlLogin } from './ports.js'
 import {
   allScraped,

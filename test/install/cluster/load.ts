@@ -3,8 +3,7 @@
  * that is sent to a host as it vanishes cannot have a known outcome.
  */
 import assert from 'node:assert/strict'
-import { CommitUndeterminedError, UndeterminedError } from '../../../src/index.js'
-import type { KarstClient } from '../../../src/index.js'
+import { CommitUndeterminedError, UndeterminedError, type KarstClient } from '../../../src/index.js'
 import { patienceMs, sleep, waitFor } from '../../../src/verify/waiting.js'
 import { checkRawRows } from '../../releases/upgrade-load.js'
 
@@ -75,7 +74,8 @@ export class Load {
 
   /** Resolves when both kinds of writes have made progress. Throws the first error of either. */
   async progress(): Promise<void> {
-    const [rows, transactions] = [this.#rows.size, this.#transactions]
+    const rows = this.#rows.size
+    const transactions = this.#transactions
     const hasMoved = (): boolean => this.#rows.size > rows && this.#transactions > transactions
     await waitFor('the load makes progress', patienceMs, () => this.#errors.length > 0 || hasMoved() || undefined)
     assert.ifError(this.#errors[0])

@@ -1,8 +1,7 @@
 /** The steps in which a host, the operator's folder or the whole cluster is lost, and the check of the ports after them. */
 import assert from 'node:assert/strict'
 import { patienceMs, waitFor } from '../../../src/verify/waiting.js'
-import { checkSqlPort, harmlessMethods, openPorts, servedTo } from './ports.js'
-import type { Credential } from './ports.js'
+import { checkSqlPort, harmlessMethods, openPorts, servedTo, type Credential } from './ports.js'
 import {
   allScraped,
   ask,
@@ -188,10 +187,8 @@ export async function recoverFolder(): Promise<void> {
 
 /** The tool of 0.5.0 deploys the target, on the host that was removed. It is upgraded through a full stop, and its backup goes to a directory. */
 export async function restoreIntoOldCluster(): Promise<void> {
-  const [target, summary] = [
-    '/root/old-cluster',
-    'SELECT COUNT(*), SUM(id) FROM shop.orders JOIN shop.payments USING (id)',
-  ]
+  const target = '/root/old-cluster'
+  const summary = 'SELECT COUNT(*), SUM(id) FROM shop.orders JOIN shop.payments USING (id)'
   // A run that continues here has just booted the hosts.
   const rows = await waitFor('TiDB', patienceMs, () => sql(summary), 5_000)
   await awaitLog()

@@ -1,6 +1,5 @@
 /** Debian machines under systemd-nspawn, on a bridge in this process's network namespace. */
-import { execFile, execFileSync, spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -103,7 +102,8 @@ export class Machine {
   }
 
   #mount(): void {
-    const [upper, work] = [join(this.#folder, 'upper'), join(this.#folder, 'work')]
+    const upper = join(this.#folder, 'upper')
+    const work = join(this.#folder, 'work')
     const isNew = !existsSync(upper)
     for (const path of [this.root, upper, work]) mkdirSync(path, { recursive: true })
     run(
@@ -199,7 +199,8 @@ export class Machine {
   async kill(): Promise<void> {
     if (!this.#isMounted) return
     this.#isMounted = false
-    const [nspawn, usedSeconds] = [this.#nspawn, this.cpuSeconds]
+    const nspawn = this.#nspawn
+    const usedSeconds = this.cpuSeconds
     if (nspawn?.exitCode === null && nspawn.signalCode === null) {
       const ended = once(nspawn, 'exit')
       // The kernel kills a machine's other processes with its first one.

@@ -30,10 +30,8 @@ function buildPackage(target: string, root: () => string): void {
  */
 function bootstrap(base: string, packages: readonly string[]): void {
   if (existsSync(base)) return
-  const [release, part] = [
-    /^VERSION_CODENAME=(\w+)/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? 'stable',
-    `${base}.part`,
-  ]
+  const release = /^VERSION_CODENAME=(\w+)/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? 'stable'
+  const part = `${base}.part`
   console.log(`bootstrapping ${release}`)
   if (!existsSync(part)) run('debootstrap', '--variant=minbase', '--include=systemd,systemd-sysv,dbus', release, part)
   const needed = [

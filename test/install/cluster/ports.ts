@@ -1,13 +1,10 @@
 /** Finds every socket that a machine of the check listens on, and tries to get something from it with and without a credential. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { request as plainRequest } from 'node:http'
-import type { IncomingMessage } from 'node:http'
-import { connect as connectHttp2 } from 'node:http2'
-import type { IncomingHttpHeaders } from 'node:http2'
+import { request as plainRequest, type IncomingMessage } from 'node:http'
+import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2'
 import { request as tlsRequest } from 'node:https'
-import { createConnection } from 'mysql2/promise'
-import type { ConnectionOptions } from 'mysql2/promise'
+import { createConnection, type ConnectionOptions } from 'mysql2/promise'
 import type { Machine } from './machines.js'
 import { account } from './sql-load.js'
 

@@ -125,7 +125,8 @@ const destroy = (): Promise<void> => (killed ??= killMachines())
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void destroy().finally(() => process.exit(1)))
 const indexOf = (name: string): number => steps.findIndex(step => step.name === name)
-const [from, to] = [firstStep === '' ? 0 : indexOf(firstStep), lastStep === '' ? steps.length - 1 : indexOf(lastStep)]
+const from = firstStep === '' ? 0 : indexOf(firstStep)
+const to = lastStep === '' ? steps.length - 1 : indexOf(lastStep)
 try {
   assert.ok(from >= 0 && to >= from, `the steps are ${steps.map(step => step.name).join(', ')}`)
   if (from > indexOf('loseHost') && from <= indexOf('removeHost')) first.connect(false)

@@ -19,7 +19,8 @@ const page = read('docs/deploy/cluster.md') + read('docs/deploy/changes.md')
 const ownAddress = '10.0.0.200'
 export const s3Endpoint = `http://${ownAddress}:8333`
 const versionOf = (name: string): string => run('dpkg-deb', '--field', join(folder, name), 'Version')
-export const [oldVersion, newVersion] = [versionOf('old.deb'), versionOf('new.deb')]
+export const oldVersion = versionOf('old.deb')
+export const newVersion = versionOf('new.deb')
 
 /** The code blocks of a section of the page. */
 export function commandsOf(heading: string, language = 'sh'): string[] {
@@ -37,11 +38,13 @@ export const machines = [1, 2, 3, 4, 100].map(
 )
 export const [first, second, third, fourth, operator] = machines as [Machine, Machine, Machine, Machine, Machine]
 /** The cluster before and after the first host is replaced. */
-export const [founders, remaining] = [machines.slice(0, 3), machines.slice(1, 4)]
+export const founders = machines.slice(0, 3)
+export const remaining = machines.slice(1, 4)
 
 /** Serves the bucket on the machines' network. @returns a function that saves its objects for a run that continues */
 export async function serveBucket(): Promise<() => void> {
-  const [s3, path] = [await S3Server.start(), join(folder, 'machines/bucket')]
+  const s3 = await S3Server.start()
+  const path = join(folder, 'machines/bucket')
   const saved = existsSync(path) ? (deserialize(readFileSync(path)) as Map<string, Buffer>) : []
   for (const [key, value] of saved) s3.objects.set(key, value)
   await once(createServer(s3.handle).listen(8333, ownAddress), 'listening')

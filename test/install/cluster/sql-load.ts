@@ -4,8 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { createConnection } from 'mysql2/promise'
-import type { Connection, RowDataPacket } from 'mysql2/promise'
+import { createConnection, type Connection, type RowDataPacket } from 'mysql2/promise'
 import { patienceMs, sleep, waitFor } from '../../../src/verify/waiting.js'
 
 export const account = { user: 'shop', password: 'choose a password', database: 'shop', port: 4000 }
@@ -82,7 +81,8 @@ export class SqlLoad {
       (await waitFor(table, patienceMs, () => this.#query(`SELECT id FROM ${table} ORDER BY id`), 1_000)).map(row =>
         Number(row['id']),
       )
-    const [orders, payments] = [await idsOf('orders'), await idsOf('payments')]
+    const orders = await idsOf('orders')
+    const payments = await idsOf('payments')
     this.#connection?.destroy()
     assert.deepEqual(orders, payments)
     const stored = new Set(orders)

@@ -3,8 +3,7 @@ import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../../src/common/ids.js'
 import { memberRef } from '../../../src/pd/group/raft-group.js'
 import { pdRegionId } from '../../../src/pd/group/raft-storage.js'
-import { message } from '../../../src/raft/message.js'
-import type { MessageFields } from '../../../src/raft/message.js'
+import { message, type MessageFields } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import type { Requests } from '../../../src/wire/messages.js'
 import { Group, World, ask, must, mustOk } from '../kit.js'
@@ -392,7 +391,8 @@ t.test('an impossible Raft message changes nothing and stops no member', async t
   const leader = group.awaitLeader()
   const follower = group.members.find(member => member !== leader)!
   const { term, last } = follower.node!.describe()
-  const [from, to] = [memberRef(leader.memberId), memberRef(follower.memberId)]
+  const from = memberRef(leader.memberId)
+  const to = memberRef(follower.memberId)
   const forge = (fields: MessageFields): void => {
     follower.node!.onRaft({
       regionId: pdRegionId,

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { Stability } from '../../../src/meta/stability.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
-import { decodeProposal, encodeProposal } from '../../../src/pd/core/commands.js'
-import type { PdCommand } from '../../../src/pd/core/commands.js'
+import { decodeProposal, encodeProposal, type PdCommand } from '../../../src/pd/core/commands.js'
 
 const logged = (command: PdCommand): PdCommand =>
   decodeProposal(encodeProposal({ incarnation: 1, sequence: 1 }, command)).command as PdCommand

@@ -3,8 +3,7 @@ import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
 import type { PdNode } from '../../../src/pd/pd-node.js'
 import { pdMetrics } from '../../../src/http/pd-pages.js'
-import { play, refusalOf } from '../cluster-kit.js'
-import type { Cluster } from '../cluster-kit.js'
+import { play, refusalOf, type Cluster } from '../cluster-kit.js'
 import { rounds } from '../../long.js'
 
 const rolesAt = (node: PdNode): Record<string, string | undefined> =>
@@ -304,7 +303,8 @@ t.test('leaders are killed, paused and cut off while clocks jump: timestamps onl
     }
     t.same((await end()).errors, [])
     for (const [fault, times] of Object.entries(backMs)) {
-      const [median, worst] = [times.sort((left, right) => left - right)[times.length >> 1]!, times.at(-1)!]
+      const median = times.sort((left, right) => left - right)[times.length >> 1]!
+      const worst = times.at(-1)!
       t.ok(
         fault === 'kill' ? median <= 1_000 && worst <= 3_000 : median <= 3_000,
         `${fault}: median ${median} ms, worst ${worst} ms`,

@@ -1,8 +1,7 @@
 // PD members whose timing settings differ: no two hold a lease at once, and leadership stays put.
 import t from 'tap'
 import type { PdConfig } from '../../../src/pd/config.js'
-import { Group, World } from '../kit.js'
-import type { Member } from '../kit.js'
+import { Group, World, type Member } from '../kit.js'
 
 type Timing = Pick<PdConfig, 'tickMs' | 'electionTicks' | 'leaseMs' | 'saveIntervalMs'>
 const usual: Timing = { tickMs: 100, electionTicks: 15, leaseMs: 500, saveIntervalMs: 3_000 }

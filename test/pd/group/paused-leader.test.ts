@@ -9,8 +9,7 @@ import type { PdNode } from '../../../src/pd/pd-node.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import type { Requests, RpcName } from '../../../src/wire/messages.js'
-import { ask, Group, mustOk, TestEnv, World } from '../kit.js'
-import type { Asked } from '../kit.js'
+import { ask, Group, mustOk, TestEnv, World, type Asked } from '../kit.js'
 import { peer, region, stats, store } from '../samples.js'
 
 /** Three members with all features. */

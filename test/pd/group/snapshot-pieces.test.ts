@@ -13,7 +13,8 @@ function transfer(
   termAt: (tick: number) => number = () => 3,
 ) {
   const sent: Message[] = []
-  let [tick, isLost] = [0, false]
+  let tick = 0
+  let isLost = false
   const sender = new SnapshotSender(
     piece => !isFull(tick) && sent.push(piece) > 0,
     () => {

@@ -1,6 +1,5 @@
 import type { Measure } from '../../../src/common/cluster/traffic.js'
-import { heatMatrix } from '../../../src/pd/core/heat/heat-matrix.js'
-import type { HeatMatrix, HeatWindow } from '../../../src/pd/core/heat/heat-matrix.js'
+import { heatMatrix, type HeatMatrix, type HeatWindow } from '../../../src/pd/core/heat/heat-matrix.js'
 import { afterAllKeys } from '../../../src/pd/core/key-text.js'
 import type { Leadership } from '../../../src/pd/leadership.js'
 

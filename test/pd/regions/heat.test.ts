@@ -103,7 +103,9 @@ t.test('a summary of a report is bounded, and has its totals and its busiest row
 })
 
 t.test("over time, PD's samples of summaries give each cold region its share", async t => {
-  const [hot, cold, reports] = [64, 200, 1_000]
+  const hot = 64
+  const cold = 200
+  const reports = 1_000
   const rows = Array.from({ length: hot + cold }, (_, id) => [id, id < hot ? 25 : 8, 0, 0, 0]).flat()
   const reads = Array<number>(hot + cold).fill(0)
   for (let sequence = 1; sequence <= reports; sequence++) {
@@ -112,7 +114,8 @@ t.test("over time, PD's samples of summaries give each cold region its share", a
   }
   // A sum goes to the last of its 12 regions, so any sample shifts some reads from the first 12 to the very last.
   const inner = reads.slice(hot + 12, -1)
-  const [least, most] = [Math.min(...inner), Math.max(...inner)]
+  const least = Math.min(...inner)
+  const most = Math.max(...inner)
   t.ok(least > 4 && most < 12, `each has 8 reads, and is shown with ${least.toFixed(1)} to ${most.toFixed(1)}`)
 })
 
@@ -176,7 +179,8 @@ t.test('the leader closes a step and a minute in different ticks', async t => {
   let nowMs = 0
   const { tree } = filled(1).pd.leadership
   const recorder = new HeatRecorder(new HeatHistory(), { tree: () => tree, storeCount: () => 1, nowMs: () => nowMs })
-  const [steps, minutes] = [t.capture(HeatColumn, 'of', HeatColumn.of), t.capture(HeatColumn, 'sum', HeatColumn.sum)]
+  const steps = t.capture(HeatColumn, 'of', HeatColumn.of)
+  const minutes = t.capture(HeatColumn, 'sum', HeatColumn.sum)
   const ticks: string[] = []
   for (; nowMs < 80_000; nowMs += 100) {
     recorder.onTick()

@@ -35,13 +35,15 @@ t.test('a follower gets all regions in bounded pages, however far it falls behin
   let copies = 0
   for (let seed = 1; seed <= seeds; seed++) {
     const world = new World(seed)
-    const [leader, follower] = [new RegionTree(), new RegionTree()]
+    const leader = new RegionTree()
+    const follower = new RegionTree()
     const feed = new RegionFeed(7, { changesMax: 16, pageRegionsMax: 4, pageKeyBytesMax: seed % 2 === 0 ? 12 : 1_000 })
     leader.onPut = (record, before) => {
       feed.note(record, before)
     }
     let position: SyncPosition = { term: 7, sequence: 1e9, copyFrom: undefined }
-    let [id, largest] = [0, 0]
+    let id = 0
+    let largest = 0
     const pull = (): boolean => {
       const page = feed.read(leader, position)
       largest = Math.max(largest, page.beats.length)
@@ -73,7 +75,8 @@ t.test('a follower gets all regions in bounded pages, however far it falls behin
 t.test('a matching digest confirms the inherited regions of its store, a piece at a time, and no others', async t => {
   const each = process.argv.includes('--million') ? 333_334 : 5_000
   const world = new World(1)
-  const [confirmed, inherited] = [new RegionTree(), new RegionTree()]
+  const confirmed = new RegionTree()
+  const inherited = new RegionTree()
   const digests = [1, 2, 3].map(id => ({ storeId: storeId(id), count: each, digest: 0 }))
   for (let id = 1; id <= 3 * each; id++) {
     put(inherited, id, id, id + 1)

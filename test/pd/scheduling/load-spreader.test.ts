@@ -1,7 +1,6 @@
 /** PD spreads the load of busy stores. The stores are modelled, and slow: each serves 3,000 reads or 650 writes a second. */
 import t from 'tap'
-import { ModelLoad } from '../../../src/sim/pd-model/model-load.js'
-import type { ModelClients } from '../../../src/sim/pd-model/model-load.js'
+import { ModelLoad, type ModelClients } from '../../../src/sim/pd-model/model-load.js'
 import { keysEnd } from '../../../src/sim/pd-model/model-region.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
 import { isLong, longOnly, rounds } from '../../long.js'
@@ -154,7 +153,8 @@ t.test('among stores that are all busy, the one whose reads queue is relieved', 
 
 /** Every 3 s the speed of all stores changes, by up to this share. One of them is a little slower than the others, and has the queue. */
 function fluctuate({ model, load }: ReturnType<typeof cluster>, swing: number): void {
-  let [speed, slowest] = [1, model.first[0]]
+  let speed = 1
+  let slowest = model.first[0]
   const change = (): void => {
     speed = 1 - model.random.between(0, swing)
     slowest = model.first[model.random.below(model.first.length)]!

@@ -30,7 +30,8 @@ for (const stores of isLong ? [4, 6] : [6]) {
   t.test(`regions with a permanent learner merge, on ${stores} stores`, t =>
     play(t, { members: 1, stores, pd: { splitMergeIntervalMs: 90_000 } }, async c => {
       await c.sleep(6_000)
-      const [client, keys] = [c.client(), ['b', 'd', 'f', 'h', 'j', 'l']]
+      const client = c.client()
+      const keys = ['b', 'd', 'f', 'h', 'j', 'l']
       for (const key of keys) await client.raw.put(key, key)
       await c.split(...keys)
       await c.pd.scatterRegions((await c.routes()).map(({ region }) => region.regionId))
@@ -64,7 +65,8 @@ t.test(
           ],
         }),
       )
-    const [source, target] = [region(1, '', 'k', [1, 2, 3], [4, 5]), region(2, 'k', '', [1, 4, 6], [2, 7])]
+    const source = region(1, '', 'k', [1, 2, 3], [4, 5])
+    const target = region(2, 'k', '', [1, 4, 6], [2, 7])
     const steps = mergePlan(source, target, [101, 102]).steps.map(step =>
       [
         step.kind,

@@ -8,8 +8,7 @@ import type { ReceivedOperator } from '../../../src/wire/messages.js'
 import { engineKeyOf, wireKey } from '../../../src/rawkv/codec.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import { Group, must, mustOk, World } from '../kit.js'
-import { beat, peer, region, stats, store } from '../samples.js'
-import type { RegionShape } from '../samples.js'
+import { beat, peer, region, stats, store, type RegionShape } from '../samples.js'
 
 type Beat = Parameters<typeof beat>[0]
 

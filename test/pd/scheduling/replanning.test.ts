@@ -1,12 +1,10 @@
 /** A step whose target stops responding is replanned, whoever requested it. Default settings, in virtual time. */
 import t from 'tap'
-import { peerId, storeId } from '../../../src/common/ids.js'
-import type { StoreId } from '../../../src/common/ids.js'
+import { peerId, storeId, type StoreId } from '../../../src/common/ids.js'
 import { votersOf } from '../../../src/pd/core/operators/operator-steps.js'
 import type { ModelStore } from '../../../src/sim/pd-model/model-store.js'
 import type { Operator, RegionRoute } from '../../../src/wire/messages.js'
-import { play } from '../cluster-kit.js'
-import type { Cluster } from '../cluster-kit.js'
+import { play, type Cluster } from '../cluster-kit.js'
 import { minute, Model } from '../model-kit.js'
 
 /** `storeDisconnectMs`, a region heartbeat and the repair itself. */

@@ -1,15 +1,13 @@
 import t from 'tap'
 import { peerId, storeId } from '../../../src/common/ids.js'
-import { damagedDownSeconds } from '../../../src/common/cluster/region.js'
-import type { PeerRef } from '../../../src/common/cluster/region.js'
+import { damagedDownSeconds, type PeerRef } from '../../../src/common/cluster/region.js'
 import { defaultPdConfig, checkPdConfig, memberIdOf, parseInitialCluster } from '../../../src/pd/config.js'
 import { newPeersOf, planOf, manualPlan } from '../../../src/pd/core/operators/operator-steps.js'
 import { Operators } from '../../../src/pd/core/operators/operators.js'
 import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'
 import type { StoreView } from '../../../src/pd/core/stores/store-view.js'
-import { StoreLiveness } from '../../../src/pd/core/stores/store-liveness.js'
-import type { Liveness } from '../../../src/pd/core/stores/store-liveness.js'
+import { StoreLiveness, type Liveness } from '../../../src/pd/core/stores/store-liveness.js'
 import type { StoreMeta } from '../../../src/wire/messages.js'
 import { beat, peer, stats, store } from '../samples.js'
 import { storeAt } from './rules-model.js'
@@ -218,7 +216,9 @@ t.test(
   "an operator with several steps advances by the region's reports, and each step uses the current epoch",
   async t => {
     const operators = new Operators({ operatorTimeoutMs: 1_000, replicaScheduleLimit: 1 })
-    const [first, second, third] = [peer(1, 1), peer(2, 2), peer(3, 3)]
+    const first = peer(1, 1)
+    const second = peer(2, 2)
+    const third = peer(3, 3)
     const record = (confVer: number, peers: PeerRef[], more: Parameters<typeof beat>[0] = {}): RegionRecord =>
       RegionRecord.fromHeartbeat(beat({ confVer, peers, ...more }))
     const { regionId } = record(1, [first])

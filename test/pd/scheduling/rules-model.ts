@@ -4,8 +4,7 @@ import { defaultPdConfig } from '../../../src/pd/config.js'
 import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import type { ReplicaStep } from '../../../src/pd/core/replica-checker.js'
 import { noSpaceKnown } from '../../../src/pd/core/stores/store-space.js'
-import { storeViewOf } from '../../../src/pd/core/stores/store-view.js'
-import type { StoreView, ViewFacts } from '../../../src/pd/core/stores/store-view.js'
+import { storeViewOf, type StoreView, type ViewFacts } from '../../../src/pd/core/stores/store-view.js'
 import { beat, peer, store } from '../samples.js'
 
 export const storeAt = (

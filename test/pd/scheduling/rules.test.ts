@@ -4,8 +4,7 @@ import { emptyBytes, toHex } from '../../../src/common/encoding/bytes.js'
 import { peerId, storeId } from '../../../src/common/ids.js'
 import { defaultPdConfig } from '../../../src/pd/config.js'
 import { ClusterState } from '../../../src/pd/core/cluster-state.js'
-import { decodeProposal, encodeProposal } from '../../../src/pd/core/commands.js'
-import type { PdCommand } from '../../../src/pd/core/commands.js'
+import { decodeProposal, encodeProposal, type PdCommand } from '../../../src/pd/core/commands.js'
 import { keyText } from '../../../src/pd/core/key-text.js'
 import { borderRefusal, leaderRefusal, moveRefusal } from '../../../src/pd/core/placement.js'
 import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
@@ -14,8 +13,7 @@ import { matches } from '../../../src/pd/core/rules/constraints.js'
 import { Layout } from '../../../src/pd/core/rules/layout.js'
 import { bundlesJson, parsePlacement } from '../../../src/pd/core/rules/placement-json.js'
 import { PlacementState } from '../../../src/pd/core/rules/placement-state.js'
-import { ruleName } from '../../../src/pd/core/rules/rule.js'
-import type { LabelConstraint } from '../../../src/pd/core/rules/rule.js'
+import { ruleName, type LabelConstraint } from '../../../src/pd/core/rules/rule.js'
 import type { StoreView, ViewFacts } from '../../../src/pd/core/stores/store-view.js'
 import { engineKeyOf, wireKeyOfText } from '../../../src/rawkv/codec.js'
 import { peersOf, RegionModel, storeAt, storesOf } from './rules-model.js'
@@ -85,7 +83,8 @@ t.test('rules hold by key range; groups and rules that override leave out what s
   t.equal(held('rz'), 'pd/mine')
   t.equal(held('s'), 'top/x')
   t.equal(held('z'), 'top/x')
-  const [m, s] = [keyText(border('m')), keyText(border('s'))]
+  const m = keyText(border('m'))
+  const s = keyText(border('s'))
   t.same(layout.bordersIn('', '', 9), [m, s])
   t.same(layout.bordersIn(m, s, 9), [])
   t.same(layout.bordersIn('', keyText(border('q')), 9), [m])
@@ -115,7 +114,9 @@ t.test('neighbours with other rules are not merged: they would be cut again', as
       },
       peerId(3),
     )
-  const [left, middle, right] = [part(1, '', 'f'), part(2, 'f', 'm'), part(3, 'm', '')]
+  const left = part(1, '', 'f')
+  const middle = part(2, 'f', 'm')
+  const right = part(3, 'm', '')
   t.equal(borderRefusal(left, middle, { rules }), undefined)
   t.equal(borderRefusal(middle, right, { rules }), 'different placement rules apply to region 3')
   t.equal(borderRefusal(right, middle, { rules }), 'different placement rules apply to region 2')
@@ -153,7 +154,8 @@ t.test('leaders in dc1, one voter each in dc2 and dc3', async t => {
   t.match(colocated.describe(), '1! 3 4')
   const record = region.record()
   const config = { ...defaultPdConfig, rules }
-  const [first, second] = [region.peers.find(one => one.storeId === 1)!, region.peers.find(one => one.storeId === 2)!]
+  const first = region.peers.find(one => one.storeId === 1)!
+  const second = region.peers.find(one => one.storeId === 2)!
   t.match(
     leaderRefusal(record, second, storesOf(stores), config),
     /store 2 should not lead: rule pd\/lead requires the leader at dc in dc1/,

@@ -5,8 +5,7 @@ import { regionViolations } from '../../../src/pd/core/placement.js'
 import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import { checkReplicas, emptyContext } from '../../../src/pd/core/replica-checker.js'
 import { Layout } from '../../../src/pd/core/rules/layout.js'
-import { defaultRule } from '../../../src/pd/core/rules/rule.js'
-import type { PlacementRule } from '../../../src/pd/core/rules/rule.js'
+import { defaultRule, type PlacementRule } from '../../../src/pd/core/rules/rule.js'
 import { SettledRegions } from '../../../src/pd/core/rules/settled.js'
 import { Nodes } from '../../../src/pd/core/stores/nodes.js'
 import { nodeLabel } from '../../../src/meta/nodes.js'
@@ -20,7 +19,9 @@ function runOne(seed: number): { isSettled: boolean; zones: number; found: reado
   const random = seededRandom(seed)
   const below = (bound: number): number => Math.floor(random() * bound)
   const rarely = (): boolean => below(20) === 0
-  const [zones, hasHosts, hasNodes] = [1 + below(6), below(4) > 0, below(2) === 0]
+  const zones = 1 + below(6)
+  const hasHosts = below(4) > 0
+  const hasNodes = below(2) === 0
   const metas = Array.from({ length: 4 + below(4) }, (_, at) => {
     const host = below(10)
     const labels = {

@@ -1,6 +1,5 @@
 /** An administrator's checks read the regions of a large node in slices. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { nodeLabel } from '../../../src/meta/nodes.js'
 import { RegionTree } from '../../../src/pd/core/regions/region-tree.js'
 import { scheduleHandlers } from '../../../src/pd/schedule-requests/schedule-handlers.js'
@@ -34,7 +33,8 @@ function send<N extends RpcName>(model: Model, name: N, request: Requests[N]) {
 /** @returns the most regions that are looked up in one event, until `start`'s result is there */
 function mostPerEvent(t: Test, model: Model, start: () => { readonly result: unknown }): number {
   const { byId } = RegionTree.prototype
-  let [count, most] = [0, 0]
+  let count = 0
+  let most = 0
   RegionTree.prototype.byId = function (id) {
     count++
     return byId.call(this, id)
@@ -66,7 +66,8 @@ t.test('no event reads all regions of a node', async t => {
     t.ok(most >= max / 2 && most <= max, `${subject}: ${most} regions`)
   }
   const steps = model.pd.leadership.checkTombstone(model.stores[0]!.storeId)
-  let [step, count] = [steps.next(), 1]
+  let step = steps.next()
+  let count = 1
   for (; step.done !== true; count++) step = steps.next()
   t.ok(count > regions / 1_024, `the check for a tombstone takes ${count} steps`)
   t.match(step.value, { error: { reason: `holds replicas of ${regions} regions` } })

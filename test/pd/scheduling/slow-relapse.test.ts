@@ -30,7 +30,9 @@ t.test('a store that is slow again soon after its recovery stays evicted for lon
 })
 
 t.test("a relapsed store's longer wait does not delay the eviction of another store", async t => {
-  const [first, second, healthy] = [storeId(1), storeId(2), storeId(3)]
+  const first = storeId(1)
+  const second = storeId(2)
+  const healthy = storeId(3)
   const nodes = { all: [{ stores: [{ storeId: healthy }] }], of: () => undefined, storesWith: (id: number) => [id] }
   const slow = new SlowStores(1_000, () => nodes as unknown as Nodes)
   const report = (store: typeof first, syncMs: number, atMs: number): void => {
@@ -49,7 +51,8 @@ t.test("a relapsed store's longer wait does not delay the eviction of another st
 })
 
 t.test('a store is not evicted while the others have lately been almost as slow', async t => {
-  const [store, other] = [storeId(1), storeId(2)]
+  const store = storeId(1)
+  const other = storeId(2)
   const nodes = { all: [{ stores: [{ storeId: other }] }], of: () => undefined, storesWith: (id: number) => [id] }
   const slow = new SlowStores(1_000, () => nodes as unknown as Nodes)
   let second = 0

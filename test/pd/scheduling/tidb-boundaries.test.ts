@@ -3,8 +3,7 @@ import t from 'tap'
 import { toHex, utf8 } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { http, informed } from '../../http/pd-api/kit.js'
-import { play } from '../cluster-kit.js'
-import type { Cluster } from '../cluster-kit.js'
+import { play, type Cluster } from '../cluster-kit.js'
 import { useDrawnKnobs } from '../../knobs.js'
 
 useDrawnKnobs(t)

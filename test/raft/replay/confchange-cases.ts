@@ -1,5 +1,4 @@
-import { Changer } from '../../../src/raft/confchange/changer.js'
-import type { ChangeResult, Membership } from '../../../src/raft/confchange/changer.js'
+import { Changer, type ChangeResult, type Membership } from '../../../src/raft/confchange/changer.js'
 import { parseChanges } from '../../../src/raft/confchange/conf-change.js'
 import { describeProgress } from '../../../src/raft/describe.js'
 import type { Progress } from '../../../src/raft/tracker/progress.js'

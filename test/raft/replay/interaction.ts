@@ -1,7 +1,6 @@
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { logIndex, peerId, term } from '../../../src/common/ids.js'
-import { decodeConfChange, parseChanges } from '../../../src/raft/confchange/conf-change.js'
-import type { ConfChangeTransition } from '../../../src/raft/confchange/conf-change.js'
+import { decodeConfChange, parseChanges, type ConfChangeTransition } from '../../../src/raft/confchange/conf-change.js'
 import {
   describeEntries,
   describeMessage,
@@ -12,10 +11,16 @@ import {
 } from '../../../src/raft/describe.js'
 import { MemoryStorage, emptyConfState } from '../../../src/raft/memory-storage.js'
 import { isLocalTarget, message } from '../../../src/raft/message.js'
-import { RawNode } from '../../../src/raft/raw-node.js'
-import type { RaftConfig } from '../../../src/raft/raw-node.js'
-import { MessageType } from '../../../src/raft/types.js'
-import type { ConfState, Entry, HardState, Message, NodeId, RaftSnapshot } from '../../../src/raft/types.js'
+import { RawNode, type RaftConfig } from '../../../src/raft/raw-node.js'
+import {
+  MessageType,
+  type ConfState,
+  type Entry,
+  type HardState,
+  type Message,
+  type NodeId,
+  type RaftSnapshot,
+} from '../../../src/raft/types.js'
 import { seededRandom } from '../random.js'
 import type { DataArg, DataCase } from './datadriven.js'
 

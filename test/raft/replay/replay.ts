@@ -1,7 +1,6 @@
 import { difference } from './compare.js'
 import { ConfChangeCases } from './confchange-cases.js'
-import { casesOf, parseDataFile } from './datadriven.js'
-import type { DataCase } from './datadriven.js'
+import { casesOf, parseDataFile, type DataCase } from './datadriven.js'
 import { Interaction } from './interaction.js'
 import { runQuorumCase } from './quorum-cases.js'
 

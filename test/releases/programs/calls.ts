@@ -1,7 +1,6 @@
 /** The calls that programs are made of. They use only the public API. */
 import type { KarstClient, Transaction } from '../../../src/index.js'
-import { valueOf } from './ledger.js'
-import type { Ledger, Space, Write } from './ledger.js'
+import { valueOf, type Ledger, type Space, type Write } from './ledger.js'
 
 /** What one call works with. */
 export interface CallScope {

@@ -3,8 +3,7 @@
  * a good part of their time limit and can still succeed. Whether one does succeed is for the releases to show.
  */
 import { SimRandom } from '../../../src/sim/random.js'
-import { calls } from './calls.js'
-import type { CallName } from './calls.js'
+import { calls, type CallName } from './calls.js'
 import type { Activity, Program, Site } from './program.js'
 import { defaultBatchKeys, defaultLimits } from './run-program.js'
 

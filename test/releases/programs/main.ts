@@ -2,14 +2,21 @@
 import { changelogSpans, namesRun } from '../changelog.js'
 import { buildRelease, currentRoot, floorCommit } from '../releases.js'
 import { calibration, realBursts } from './named-programs.js'
-import { parseOptions, usage } from './options.js'
-import type { Options } from './options.js'
+import { parseOptions, usage, type Options } from './options.js'
 import type { Outcome, Program } from './program.js'
 import { runOnProcesses } from './real-processes.js'
 import { outcomeOfRelease } from './release-outcomes.js'
 import { currentSimulator } from './simulator.js'
-import { combine, confirmSlowdown, describeOutcome, isViolation, verdictOf, withChangelog } from './verdict.js'
-import type { Outcomes, Verdict } from './verdict.js'
+import {
+  combine,
+  confirmSlowdown,
+  describeOutcome,
+  isViolation,
+  verdictOf,
+  withChangelog,
+  type Outcomes,
+  type Verdict,
+} from './verdict.js'
 import { runInVirtualTime } from './virtual-time.js'
 
 /** One run's time varies by a third on a small machine, so a slowdown in the first rounds is measured further. */

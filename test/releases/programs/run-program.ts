@@ -1,9 +1,7 @@
 /** Runs a program against a cluster, simulated or real, and measures it. */
 import type { KarstClient, Transaction } from '../../../src/index.js'
-import { calls } from './calls.js'
-import type { CallScope } from './calls.js'
-import { Ledger, patient, valueOf } from './ledger.js'
-import type { Fate, Write } from './ledger.js'
+import { calls, type CallScope } from './calls.js'
+import { Ledger, patient, valueOf, type Fate, type Write } from './ledger.js'
 import type { Activity, Outcome, Program } from './program.js'
 
 export interface Host {

@@ -8,8 +8,7 @@ import { SimRandom } from '../../../src/sim/random.js'
 import type { SimEnv } from '../../../src/sim/sim-env.js'
 import { Trace } from '../../../src/sim/trace.js'
 import type { Outcome, Program, Site } from './program.js'
-import { defaultLimits, runProgram, shards } from './run-program.js'
-import type { Host } from './run-program.js'
+import { defaultLimits, runProgram, shards, type Host } from './run-program.js'
 import type { Simulator } from './simulator.js'
 
 const runMsMax = 900_000

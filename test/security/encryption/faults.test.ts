@@ -18,8 +18,11 @@ t.teardown(temporary.remove)
 const root = realpathSync(temporary.path)
 const shim = buildShim(root)
 const child = fileURLToPath(new URL('./stage-child.js', import.meta.url))
-const [first, second] = [newKeyFile(join(root, 'first.key')), newKeyFile(join(root, 'second.key'))]
-const [base, folder, trace] = [join(root, 'base'), join(root, 'data'), join(root, 'trace')]
+const first = newKeyFile(join(root, 'first.key'))
+const second = newKeyFile(join(root, 'second.key'))
+const base = join(root, 'base')
+const folder = join(root, 'data')
+const trace = join(root, 'trace')
 /** `npm run test:all` tries every 20th step, from one that the seed chooses. */
 const stride = rounds(20, 1)
 const random = seededRandom(seed)

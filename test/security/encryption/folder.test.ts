@@ -19,8 +19,7 @@ import { pdSchema } from '../../../src/config/pd-schema.js'
 import { storeSchema } from '../../../src/config/store-schema.js'
 import { logIndex, regionId, term } from '../../../src/common/ids.js'
 import { KeyRing } from '../../../src/engine/key-ring.js'
-import { openNativeRaftLog } from '../../../src/engine/native-raft-log.js'
-import type { NativeRaftLog } from '../../../src/engine/native-raft-log.js'
+import { openNativeRaftLog, type NativeRaftLog } from '../../../src/engine/native-raft-log.js'
 import { Rewrite } from '../../../src/security/encryption/rewrite.js'
 import { storeStorages } from '../../../src/backup/external/store-storages.js'
 import { redactFields } from '../../../src/runtime/process/redaction.js'
@@ -34,7 +33,8 @@ import { addRow, encrypted, filesIn, filesWith, newKeyFile, openFolder, rewrite,
 
 const { path: root, remove } = temporaryFolder()
 t.teardown(remove)
-const [first, second] = [newKeyFile(join(root, 'first.key')), newKeyFile(join(root, 'second.key'))]
+const first = newKeyFile(join(root, 'first.key'))
+const second = newKeyFile(join(root, 'second.key'))
 
 async function withRow(folder: string, settings?: EncryptionSettings): Promise<number> {
   const storage = await openFolder(folder, settings)
@@ -85,7 +85,8 @@ await t.test('encryption is turned on, its keys are rotated, and it is turned of
 })
 
 await t.test('a wrong or missing key stops the start with its own message, and changes no data', async t => {
-  const [folder, other] = [join(root, 'refused'), join(root, 'other')]
+  const folder = join(root, 'refused')
+  const other = join(root, 'other')
   const keysPath = join(folder, 'KEYS.json')
   await withRow(other, encrypted(first))
   await withRow(folder, encrypted(first))
@@ -171,7 +172,8 @@ await t.test('a rewrite leaves no spare or recycled segment with records under a
 })
 
 await t.test('a rewrite fails before it could fill the disk of the Raft log', async t => {
-  const [raft, ring] = [join(root, 'tight'), new KeyRing()]
+  const raft = join(root, 'tight')
+  const ring = new KeyRing()
   const log = openNativeRaftLog({ dir: raft, keys: ring })
   const { appendedBytes } = log.space
   const ports = { ring, log, db: raft, raft, freeBytesIn: () => 150 << 20, dropUnusedKeys: () => Promise.resolve() }
@@ -183,7 +185,8 @@ await t.test('a rewrite fails before it could fill the disk of the Raft log', as
 })
 
 await t.test('a Raft log that cannot be read is awaited, and is not reported as progress', async t => {
-  const [raft, ring] = [join(root, 'unreadable'), testRing(2, 1)]
+  const raft = join(root, 'unreadable')
+  const ring = testRing(2, 1)
   const log = openNativeRaftLog({ dir: raft, keys: ring })
   await durable(log, batch => batch.entries(regionId(1), [entry(1, 1, 'v'.repeat(10_000))]))
   const { file, offset } = groupsOf(raft).find(({ bytes }) => bytes > 10_000)!

@@ -2,11 +2,9 @@
 import { execSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { chmodSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { open } from 'node:fs/promises'
-import type { FileHandle } from 'node:fs/promises'
+import { open, type FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { EncryptionSettings } from '../../../src/config/encryption-fields.js'
 import type { StoreStorage } from '../../../src/datadir/storage.js'
 import { temporaryFolder } from '../../engine/helpers.js'
@@ -17,7 +15,8 @@ const sha256sum = (path: string): string => createHash('sha256').update(readFile
 async function openWithRow(t: Test) {
   const { path: root, remove } = temporaryFolder()
   t.teardown(remove)
-  const [folder, keyPath] = [join(root, 'data'), join(root, 'master.key')]
+  const folder = join(root, 'data')
+  const keyPath = join(root, 'master.key')
   const settings = encrypted(newKeyFile(keyPath))
   const storage: StoreStorage = await openFolder(folder, settings)
   await addRow(storage)
@@ -93,7 +92,8 @@ t.test('the command that a failed reseal advises does not overwrite a file that 
 
 t.test('a new key seals nothing until its file is durable', async t => {
   const { keyPath, encryption, rowsAfterRestart } = await openWithRow(t)
-  const [old, handle] = [readFileSync(keyPath), await open(keyPath)]
+  const old = readFileSync(keyPath)
+  const handle = await open(keyPath)
   await handle.close()
   const failure = Object.assign(new Error('i/o error'), { code: 'EIO' })
   const { restore } = t.capture(Object.getPrototypeOf(handle) as FileHandle, 'sync', () => Promise.reject(failure))

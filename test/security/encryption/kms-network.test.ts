@@ -4,8 +4,7 @@ import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import type { AddressInfo } from 'node:net'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { decryptKey } from '../../../src/security/encryption/kms.js'
 import { testCertificate } from '../../../src/security/test-authority.js'
 import { isolateProcess } from '../../backup/s3-server.js'
@@ -37,7 +36,8 @@ function setVariables(t: Test, variables: Readonly<Record<string, string>>): voi
 }
 
 await t.test("only KMS's own refusal says that a key is unusable", async t => {
-  const [page, error] = ['<html>Try later</html>', (type: string) => JSON.stringify({ __type: type, message: 'no' })]
+  const page = '<html>Try later</html>'
+  const error = (type: string) => JSON.stringify({ __type: type, message: 'no' })
   const cases = [
     [503, page, true, /KMS is unreachable \(HTTP 503[^\n]*\)$/],
     [403, page, true, /KMS is unreachable \(HTTP 403/],

@@ -37,7 +37,8 @@ const newKey = async (): Promise<KmsKey> => ({
   keyId: (await client.send(new CreateKeyCommand({}))).KeyMetadata!.KeyId!,
   ...place,
 })
-const [first, second] = [await newKey(), await newKey()]
+const first = await newKey()
+const second = await newKey()
 const folder = join(root, 'data')
 
 await t.test('one folder under KMS keys', async t => {
@@ -91,7 +92,8 @@ await t.test('one folder under KMS keys', async t => {
 })
 
 await t.test('a key that is disabled under a running node is reported, and another key saves the data', async t => {
-  const [place, doomed] = [join(root, 'disabled'), await newKey()]
+  const place = join(root, 'disabled')
+  const doomed = await newKey()
   let storage = await openFolder(place, encrypted(doomed))
   await addRow(storage)
   await storage.encryption!.run({ action: 'status' })
@@ -109,7 +111,8 @@ await t.test('a key that is disabled under a running node is reported, and anoth
 await t.test(
   'an alias that names another key is followed at a reload, and a start names the key that it needs',
   async t => {
-    const [place, AliasName] = [join(root, 'aliased'), 'alias/karst']
+    const place = join(root, 'aliased')
+    const AliasName = 'alias/karst'
     const settings = encrypted({ ...first, keyId: AliasName })
     await client.send(new CreateAliasCommand({ AliasName, TargetKeyId: first.keyId }))
     const storage = await openFolder(place, settings)

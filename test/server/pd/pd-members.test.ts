@@ -1,11 +1,9 @@
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { recordChanges } from '../../../src/pd/member-settings.js'
-import { openConnection } from '../../../src/client/connect/connection.js'
-import type { Connection } from '../../../src/client/connect/connection.js'
+import { openConnection, type Connection } from '../../../src/client/connect/connection.js'
 import { drawClusterSecret } from '../../../src/security/cluster-secret.js'
 import { mustLoadConfig } from '../../../src/config/load.js'
 import { pdSchema, pdSettings } from '../../../src/config/pd-schema.js'
@@ -253,7 +251,8 @@ t.test('an earlier copy of a folder starts only with the consent in it, which is
   await members.startAll()
   const { pd } = members.connection(t)
   await pd.tso(1)
-  const [folder, copy] = [members.dirOf('pd-1'), members.dirOf('copy')]
+  const folder = members.dirOf('pd-1')
+  const copy = members.dirOf('copy')
   await members.stop('pd-1')
   cpSync(folder, copy, { recursive: true })
   const { node } = await members.start('pd-1')

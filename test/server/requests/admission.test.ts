@@ -12,8 +12,7 @@ import { wireKey } from '../../../src/rawkv/codec.js'
 import { KeyspaceGate } from '../../../src/tenancy/store/keyspace-gate.js'
 import type { RpcName } from '../../../src/wire/messages.js'
 import { longestMs } from '../../sim/loads/load.js'
-import { enforced, failed, rateOf, Server } from '../../sim/loads/request-server.js'
-import type { Call, Sent } from '../../sim/loads/request-server.js'
+import { enforced, failed, rateOf, Server, type Call, type Sent } from '../../sim/loads/request-server.js'
 
 for (const [name, field] of [
   ['KvPrewrite', 'lockTtl'],
@@ -75,7 +74,8 @@ t.test('background work is refused first, then new transactions; other work pass
   }
   const offered = (loads: Record<string, Sent>, rate: number): [string, Call[]][] =>
     Object.entries(loads).map(([what, load]) => [what, server.offer(rate, 8_000, load)])
-  const [passed, yielded] = [offered(passing, 5), offered(background, 50)]
+  const passed = offered(passing, 5)
+  const yielded = offered(background, 50)
   const ofReplica = server.offer(10, 8_000, { regionId: 9, extras: { readMode: 'replica' }, timeoutMs: 100 })
   const retried = server.offer(20, 8_000, { ...passing["client-go's second read"], hints: { isRetry: true } })
   server.run()
@@ -169,7 +169,8 @@ t.test('busy_threshold_ms refuses a read that would wait longer, and no write', 
   const load = { timeoutMs: 30_000, hints: { busyThresholdMs: 100 } }
   server.offer(10_000, 50, { timeoutMs: 30_000, hints: {} })
   server.run(500)
-  const [read, write] = [server.send(load), server.send({ ...load, name: 'RawPut' })]
+  const read = server.send(load)
+  const write = server.send({ ...load, name: 'RawPut' })
   server.run()
   t.ok(read.error?.kind === 'ServerIsBusy' && read.error.estimatedWaitMs! > 100 && longestMs([read]) < 20)
   t.equal(write.error, undefined)

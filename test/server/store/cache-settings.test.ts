@@ -1,7 +1,6 @@
 // Each cache of the engine has a setting. The block cache is too small for any block, so only those caches keep a read off the disk.
 import { setTimeout as sleep } from 'node:timers/promises'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { ts } from '../../../src/common/ids.js'

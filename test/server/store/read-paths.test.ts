@@ -76,7 +76,8 @@ const lockOf = (shortValue: Uint8Array): Uint8Array =>
   encodeLock(newLock({ type: LockType.Put, primary: row, startTs, ttl: 1n, shortValue }))
 const junk = Uint8Array.of(0xff)
 const misencoded = (engineKey: Uint8Array): Uint8Array => Uint8Array.of(...engineKey.subarray(0, -1), 1)
-const [lockScan, ingest] = ['lock scan', 'preparation of an ingest']
+const lockScan = 'lock scan'
+const ingest = 'preparation of an ingest'
 const inspections = ['ctl mvcc', 'MvccGetByKey']
 const pointReads = ['get', 'batch get', 'TTL', 'prefetch of a command']
 const defects: Readonly<Record<string, Defect>> = {
@@ -268,7 +269,8 @@ const paths: Readonly<Record<Place['mode'], Readonly<Record<string, Path>>>> = {
     MvccGetByKey: async ({ key }) =>
       textOf(await grpc.tikv.call('MvccGetByKey', { context: await grpc.contextOf('txn', key), key })),
     'prefetch of a command': async ({ key }) => {
-      const [context, ts] = [await grpc.contextOf('txn', key), await grpc.timestamp()]
+      const context = await grpc.contextOf('txn', key)
+      const ts = await grpc.timestamp()
       const lock = { context, startVersion: ts, forUpdateTs: ts }
       const mutations = [{ op: 5, key }]
       const response = await grpc.tikv.call('KvPessimisticLock', {

@@ -7,7 +7,10 @@ import { waitFor } from '../../../src/verify/waiting.js'
 import { temporaryFolder } from '../../engine/helpers.js'
 import { liveBytes } from '../../live-bytes.js'
 
-const [regions, keysPerRegion, keysPerRequest, requestsInFlight] = [2_000, 256, 16, 100]
+const regions = 2_000
+const keysPerRegion = 256
+const keysPerRequest = 16
+const requestsInFlight = 100
 const patienceMs = 120_000
 const prefixOf = (region: number): string => `r${String(region).padStart(5, '0')}`
 const engineKey = (region: number): Uint8Array => engineKeyOf(wireKey(0, utf8(prefixOf(region))))

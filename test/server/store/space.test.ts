@@ -42,7 +42,8 @@ t.test('generations of rows that expire leave no space taken, on any replica', a
   let most = 0
   for (let generation = 0; generation < rounds(2, 4); generation++) {
     // The first rows may be gone before the last are written: each table that was ever there counts.
-    const [old, made] = [tables(folder), new Map<string, number>()]
+    const old = tables(folder)
+    const made = new Map<string, number>()
     const madeBytes = (): number => {
       for (const [name, bytes] of tables(folder)) if (!old.has(name) && bytes > 0) made.set(name, bytes)
       return sumOf(made)

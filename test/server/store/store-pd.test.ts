@@ -1,8 +1,7 @@
 import t from 'tap'
 import { regionId, storeId } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/keys/ts-codec.js'
-import { PdRefusedError, PdUnavailableError } from '../../../src/pd/api.js'
-import type { PdClient } from '../../../src/pd/api.js'
+import { PdRefusedError, PdUnavailableError, type PdClient } from '../../../src/pd/api.js'
 import { StorePdAdapter } from '../../../src/server/store/store-pd.js'
 import type {
   LedRegions,

@@ -1,9 +1,7 @@
 /** Background jobs beside a closed loop of gets, which would take all of the event loop. */
 import { RateBorrower, RateLender } from '../../../src/common/flow/shared-rate.js'
-import { allJobs, BackgroundStore, loopMs } from './background-store.js'
-import type { Job } from './background-store.js'
-import { each } from './load.js'
-import type { Figures, Loads } from './load.js'
+import { allJobs, BackgroundStore, loopMs, type Job } from './background-store.js'
+import { each, type Figures, type Loads } from './load.js'
 import { Client, get } from './stream-store.js'
 
 const measuredMs = 3_000
@@ -50,7 +48,8 @@ export const backgroundLoads: Loads = {
     'all jobs, which alone would each take up to',
     { 'half of the loop': 1, 'all of it': 2 },
     async costFactor => {
-      const [alone, beside] = [await rates([], 64), await rates(allJobs, 64, store => (store.costFactor = costFactor))]
+      const alone = await rates([], 64)
+      const beside = await rates(allJobs, 64, store => (store.costFactor = costFactor))
       return { "the clients' share of their rate": [beside.clients / alone.clients, '>=', 0.7], ...advances(beside) }
     },
   ),
@@ -59,14 +58,16 @@ export const backgroundLoads: Loads = {
     'all jobs, after four have fallen behind the writes, beside clients:',
     { 64: 64, 8: 8, 1: 1 },
     async workers => {
-      const [alone, beside] = [await rates([], workers), await rates(allJobs, workers, undefined, 11_500)]
+      const alone = await rates([], workers)
+      const beside = await rates(allJobs, workers, undefined, 11_500)
       return { "the clients' share of their rate": [beside.clients / alone.clients, '>=', 0.7], ...advances(beside) }
     },
   ),
 
   'garbage beside all other jobs': async () => {
     // Collecting it takes 4.8% of the event loop, which is more than an equal part of the budget.
-    const [store, batchesPerSecond] = [new BackgroundStore(), 24]
+    const store = new BackgroundStore()
+    const batchesPerSecond = 24
     store.cpuMs = 2
     store.garbage = 0
     startClients(store, 8)
@@ -147,7 +148,8 @@ export const backgroundLoads: Loads = {
     { idle: [0, 100], 'beside clients': [1, 10] },
     async ([workers, mibs]) => {
       const { catchUp } = await rates(['catchUp'], workers!, store => {
-        const [limit, nowMs] = [{ total: 100 << 20, part: (100 << 20) / 16 }, () => store.scheduler.now]
+        const limit = { total: 100 << 20, part: (100 << 20) / 16 }
+        const nowMs = () => store.scheduler.now
         const lender = new RateLender<RateBorrower>(
           () => limit,
           (borrower, rate) => borrower.onGrant(rate),

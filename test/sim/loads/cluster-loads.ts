@@ -3,13 +3,10 @@ import type { KarstClient } from '../../../src/client/client.js'
 import type { TransactOptions } from '../../../src/client/txn/txn-options.js'
 import type { GeoPlan } from '../../../src/sim/geography.js'
 import { longMs, rules } from '../../client/geo-kit.js'
-import { burst, closedLoop, countOf, paced, underLoad } from '../../client/load-kit.js'
-import type { Failures } from '../../client/load-kit.js'
-import { threeZones } from '../../client/sim-cluster.js'
-import type { SimCluster } from '../../client/sim-cluster.js'
+import { burst, closedLoop, countOf, paced, underLoad, type Failures } from '../../client/load-kit.js'
+import { threeZones, type SimCluster } from '../../client/sim-cluster.js'
 import { isLong } from '../../long.js'
-import { each, none } from './load.js'
-import type { Figures, Loads } from './load.js'
+import { each, none, type Figures, type Loads } from './load.js'
 
 type Call = (client: KarstClient, at: number) => Promise<unknown>
 

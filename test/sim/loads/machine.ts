@@ -1,7 +1,6 @@
 import { SimRandom } from '../../../src/sim/random.js'
 import { Scheduler } from '../../../src/sim/scheduler.js'
-import { SimNode } from '../../../src/sim/sim-env.js'
-import type { SimEnv, SimWorld } from '../../../src/sim/sim-env.js'
+import { SimNode, type SimEnv, type SimWorld } from '../../../src/sim/sim-env.js'
 import { Trace } from '../../../src/sim/trace.js'
 
 /** A simulated machine without a network. Its code takes the CPU time that it is charged. */

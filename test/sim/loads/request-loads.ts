@@ -1,8 +1,6 @@
 /** Loads of parsed requests, on either protocol, from senders that do not adapt. */
-import { each, longestMs, none } from './load.js'
-import type { Loads } from './load.js'
-import { failed, rateOf, Server } from './request-server.js'
-import type { Call, Sent } from './request-server.js'
+import { each, longestMs, none, type Loads } from './load.js'
+import { failed, rateOf, Server, type Call, type Sent } from './request-server.js'
 
 const patient: Record<string, Sent> = {
   "on karst's protocol": { timeoutMs: 30_000 },
@@ -110,7 +108,8 @@ export const requestLoads: Loads = {
   'a flood of which the client sends only 2,500 requests at a time': () => {
     const server = new Server()
     const calls: Call[] = []
-    let [due, inFlight] = [0, 0]
+    let due = 0
+    let inFlight = 0
     const sendDue = (): void => {
       while (calls.length < due && inFlight < 2_500) {
         const startMs = calls.length / 4

@@ -2,11 +2,11 @@
 import { regionId } from '../../../src/common/ids.js'
 import type { StoreConfig } from '../../../src/store/api.js'
 import { Stores } from '../../store/situation-kit.js'
-import { each, none } from './load.js'
-import type { Loads } from './load.js'
+import { each, none, type Loads } from './load.js'
 
 const kib = 1 << 10
-const [logGcBytesLimit, keptLogBytesMax] = [16 * kib, 256 * kib]
+const logGcBytesLimit = 16 * kib
+const keptLogBytesMax = 256 * kib
 
 /** Store 1 leads the regions of the keys a, b and c. */
 class SmallLogs extends Stores {

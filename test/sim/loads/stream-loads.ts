@@ -1,8 +1,19 @@
 /** Loads of client-go's BatchCommands streams. */
-import { each, longestMs, none } from './load.js'
-import type { Figures, Loads } from './load.js'
-import { Client, commit, context, encoded, get, key, prewrite, put, putOf, redirected, Store } from './stream-store.js'
-import type { Call } from './stream-store.js'
+import { each, longestMs, none, type Figures, type Loads } from './load.js'
+import {
+  Client,
+  commit,
+  context,
+  encoded,
+  get,
+  key,
+  prewrite,
+  put,
+  putOf,
+  redirected,
+  Store,
+  type Call,
+} from './stream-store.js'
 
 const isInTime = ({ startMs, endMs, limitMs }: Call): boolean => endMs - startMs < limitMs
 /** The calls that finished in time in the sixth second. */

@@ -6,8 +6,7 @@ import { wireKey } from '../../../src/rawkv/codec.js'
 import { RequestAdmission } from '../../../src/server/requests/request-admission.js'
 import type { RpcHandler, RpcHandlerContext } from '../../../src/transport/api.js'
 import type { Requests, RpcName } from '../../../src/wire/messages.js'
-import { each, none } from './load.js'
-import type { Loads } from './load.js'
+import { each, none, type Loads } from './load.js'
 import { Machine } from './machine.js'
 
 interface Transaction {

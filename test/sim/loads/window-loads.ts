@@ -2,11 +2,9 @@
 import type { KarstClient } from '../../../src/client/client.js'
 import { OverloadedError, TimeoutError } from '../../../src/client/errors.js'
 import { WindowSize } from '../../../src/client/flow/window-size.js'
-import { clusterOf, failures, QueueingCluster, transfer } from '../../client/queueing-cluster.js'
-import type { Outcome } from '../../client/queueing-cluster.js'
+import { clusterOf, failures, QueueingCluster, transfer, type Outcome } from '../../client/queueing-cluster.js'
 import { isLong } from '../../long.js'
-import { each, none } from './load.js'
-import type { Figures, Loads } from './load.js'
+import { each, none, type Figures, type Loads } from './load.js'
 
 /** `requests` is how many requests one call sends to the busiest store. */
 const workloads: Record<string, { requests: number; call: (client: KarstClient) => Promise<unknown> }> = {
@@ -188,7 +186,8 @@ export const windowLoads: Loads = {
 
   'a light client beside one that floods': async () => {
     const cluster = clusterOf(5)
-    const [heavy, light] = [cluster.client(), cluster.client()]
+    const heavy = cluster.client()
+    const light = cluster.client()
     cluster.offer(800, 0, 12_000, () => heavy.raw.get('k'))
     const outcomes = cluster.offer(40, 0, 12_000, () => light.raw.put('k', 'v'))
     await cluster.advance(16_000)
@@ -200,7 +199,8 @@ export const windowLoads: Loads = {
     { 'with reports': 'admission', 'without reports': undefined } as const,
     async reports => {
       const cluster = clusterOf(2, reports)
-      const [first, second] = [cluster.client(), cluster.client()]
+      const first = cluster.client()
+      const second = cluster.client()
       cluster.offer(700, 0, 12_000, () => first.raw.get('k'))
       const outcomes = cluster.offer(150, 4_000, 12_000, () => second.raw.get('k'))
       await cluster.advance(16_000)
@@ -299,7 +299,8 @@ export const windowLoads: Loads = {
 
   'after a disk has taken 1.2 s, a flood of five-step transactions': async () => {
     const cluster = clusterOf(0)
-    const [store, client] = [cluster.stores[0], cluster.client()]
+    const store = cluster.stores[0]
+    const client = cluster.client()
     store.delayMs = () => 1_200
     await cluster.closedLoop(2, 1_000, () => client.raw.get('k'))
     Object.assign(store, { delayMs: () => 1, costMs: () => 25 / 5 })
@@ -420,7 +421,8 @@ export const windowLoads: Loads = {
 
   ...each('40 distant callers, after a refusal has narrowed the window of', { '8': 8, '5': 5 }, async callers => {
     const cluster = clusterOf(0)
-    const [store, client] = [cluster.stores[0], cluster.client(60_000)]
+    const store = cluster.stores[0]
+    const client = cluster.client(60_000)
     store.delayMs = () => 1_500
     store.refuses = name => name === 'RawPut' && store.countOf(name) === 1
     addCallers(client, callers)

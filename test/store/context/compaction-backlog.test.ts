@@ -1,7 +1,6 @@
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
-import { Cf } from '../../../src/engine/api.js'
-import type { EngineStats } from '../../../src/engine/api.js'
+import { Cf, type EngineStats } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { Machine } from '../kit.js'
 import { names, Stores } from '../situation-kit.js'

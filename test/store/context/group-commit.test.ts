@@ -36,7 +36,8 @@ class Loaded extends Stores {
   load(clients: number, ms: number, value = ''): { readonly syncsPerWrite: number; readonly lost: string[] } {
     const { world } = this
     const syncs = (): number => this.on(1).store!.metrics()['raft_log_syncs_total']!
-    const [syncsBefore, endMs] = [syncs(), world.nowMs + ms]
+    const syncsBefore = syncs()
+    const endMs = world.nowMs + ms
     const writers = names('k', clients).map(key => ({
       key,
       count: 0,
@@ -73,8 +74,10 @@ class Loaded extends Stores {
 }
 
 t.test('the writes of several regions share syncs, and all are stored', async t => {
-  const [alone, grouped] = [new Loaded(false), new Loaded()]
-  const [before, after] = [alone.load(30, 500), grouped.load(30, 500)]
+  const alone = new Loaded(false)
+  const grouped = new Loaded()
+  const before = alone.load(30, 500)
+  const after = grouped.load(30, 500)
   t.equal(alone.groups, 0)
   t.ok(
     after.syncsPerWrite < before.syncsPerWrite / 3,
@@ -87,12 +90,10 @@ t.test('the writes of several regions share syncs, and all are stored', async t 
 t.test(
   'no write waits if few are in flight, if it is large, if the setting is 0, or if no other leader has writes',
   async t => {
-    const [few, large, off, only] = [
-      new Loaded(),
-      new Loaded(),
-      new Loaded(true, { groupCommitMs: 0 }),
-      new Loaded(true, {}, false),
-    ]
+    const few = new Loaded()
+    const large = new Loaded()
+    const off = new Loaded(true, { groupCommitMs: 0 })
+    const only = new Loaded(true, {}, false)
     few.load(defaultStoreConfig.groupCommitMargin + 1, 300)
     large.load(12, 30, 'v'.repeat(groupLimits.bytesMax))
     off.load(30, 300)
@@ -106,7 +107,8 @@ function waitsBeside(othersAt: (write: number) => number, groupCommitMs = defaul
   let nowMs = 0
   let expire = (): void => {}
   const waits: number[] = []
-  const [peer, ledger] = [{ queue: [1], awaitsGroup: false }, { count: 0 }]
+  const peer = { queue: [1], awaitsGroup: false }
+  const ledger = { count: 0 }
   const group = new GroupCommit({
     clock: { monotonicMs: () => nowMs, competesForCores: () => true },
     config: { ...defaultStoreConfig, groupCommitMs },
@@ -148,7 +150,8 @@ t.test('writes that are stuck in another region are not waited for once they cou
 })
 
 t.test('an idle store does not check its cores, so the verdict on one burst holds for the next', async t => {
-  let [nowMs, checks] = [0, 0]
+  let nowMs = 0
+  let checks = 0
   const clock = { monotonicMs: () => nowMs, competesForCores: () => ++checks > 0 }
   const group = new GroupCommit({
     clock,

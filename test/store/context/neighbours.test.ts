@@ -1,7 +1,6 @@
 import t from 'tap'
 import { storeId } from '../../../src/common/ids.js'
-import { Neighbours } from '../../../src/store/context/neighbours.js'
-import type { NeighboursHolder } from '../../../src/store/context/neighbours.js'
+import { Neighbours, type NeighboursHolder } from '../../../src/store/context/neighbours.js'
 import { PeerPath } from '../../../src/transport/peers/peer-path.js'
 
 t.test('a follower notices that another follower is back, although it sends it nothing', async t => {

@@ -7,10 +7,8 @@ import type { Region } from '../../../src/common/cluster/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import { BatchWriter, readBatch } from '../../../src/engine/batch-writer.js'
 import { casOperandLength, writeCasOperand } from '../../../src/rawkv/evaluator.js'
-import { ApplyOp } from '../../../src/store/api.js'
-import type { RegionObserver } from '../../../src/store/api.js'
-import { StoreCluster } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { ApplyOp, type RegionObserver } from '../../../src/store/api.js'
+import { StoreCluster, type Machine } from '../kit.js'
 
 const rangeOf = ({ regionId, startKey, endKey }: Region): string =>
   `${regionId} [${fromUtf8(startKey)}, ${fromUtf8(endKey)})`
@@ -59,7 +57,8 @@ t.test('a leadership is announced with its term once the leader has its region, 
   const first = cluster.elect()
   const firstTerm = cluster.term(first)
   const second = cluster.machines.find(machine => machine !== first)!
-  const [atFirst, atSecond] = [observed(first), observed(second)]
+  const atFirst = observed(first)
+  const atSecond = observed(second)
   t.same(atFirst, [`leading 1 [, ) in term ${firstTerm}`], 'who comes late hears what is')
   t.same(atSecond, [])
   transfer(cluster, first, second)

@@ -7,12 +7,10 @@ import { wholeRegion } from '../../../src/common/keys/request-range.js'
 import type { Result } from '../../../src/common/result.js'
 import { Cf, wholeValue } from '../../../src/engine/api.js'
 import { MemEngine } from '../../../src/engine/mem-engine.js'
-import { readFailure } from '../../../src/store/api.js'
-import type { Pin, PinRequest, RegionView } from '../../../src/store/api.js'
+import { readFailure, type Pin, type PinRequest, type RegionView } from '../../../src/store/api.js'
 import { storeLimits } from '../../../src/store/config.js'
 import { Pins } from '../../../src/store/context/pins.js'
-import { StoreCluster } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { StoreCluster, type Machine } from '../kit.js'
 import { TestEnv } from '../../world.js'
 
 function viewOf(cluster: StoreCluster, machine: Machine, timeoutMs = 0): RegionView {
@@ -104,7 +102,8 @@ t.test(
   t => {
     const { cluster, leader } = oneLeader()
     const view = viewOf(cluster, leader, 3_000)
-    const [forgotten, busy] = [pinned(view), pinned(view)]
+    const forgotten = pinned(view)
+    const busy = pinned(view)
     cluster.world.runFor(2_500)
     busy.renew(3_000)
     cluster.world.runFor(2_000)
@@ -171,7 +170,8 @@ t.test('a response is discarded if its rows were deleted while it was read', asy
 t.test('deleting a range cancels only the readers of that range, or waits for them', t => {
   const { pins, take } = bare()
   const between = (start: string, end: string) => ({ start: utf8(start), end: end === '' ? emptyBytes : utf8(end) })
-  const [left, right] = [take({ range: between('a', 'm') }), take({ range: between('m', '') })]
+  const left = take({ range: between('a', 'm') })
+  const right = take({ range: between('m', '') })
   t.ok(pins.isHeld(between('l', 'n')))
   const era = pins.era
   pins.end(between('f', 'm'), { kind: 'StaleCommand' })
@@ -193,7 +193,9 @@ t.test('deleting a range cancels only the readers of that range, or waits for th
 t.test('versions below the oldest pinned timestamp may be collected, and a read below it gets an error', t => {
   const { pins, take } = bare()
   t.equal(pins.oldestReadTs, undefined)
-  const [old, young, raw] = [take({ readTs: ts(50n) }), take({ readTs: ts(70n) }), take({})]
+  const old = take({ readTs: ts(50n) })
+  const young = take({ readTs: ts(70n) })
+  const raw = take({})
   t.equal(pins.oldestReadTs, 50n)
   const era = pins.era
   pins.end({ start: emptyBytes, end: emptyBytes, belowTs: ts(60n) }, { kind: 'StaleCommand' })

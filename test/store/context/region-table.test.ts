@@ -2,8 +2,7 @@
 import t from 'tap'
 import { compareBytes } from '../../../src/common/encoding/bytes.js'
 import { regionId } from '../../../src/common/ids.js'
-import { regionsOverlap } from '../../../src/common/cluster/region.js'
-import type { Region } from '../../../src/common/cluster/region.js'
+import { regionsOverlap, type Region } from '../../../src/common/cluster/region.js'
 import { RegionTable } from '../../../src/store/context/region-table.js'
 import { fc } from '../../fast-check.js'
 import { rounds } from '../../long.js'
@@ -114,7 +113,8 @@ t.test('a change among many regions looks at a few and moves a few', t => {
   Array.prototype.splice = splice
 
   t.equal(table.size, 0)
-  const [looks, moves] = [work.looks / (3 * count), work.moves / (3 * count)]
+  const looks = work.looks / (3 * count)
+  const moves = work.moves / (3 * count)
   t.ok(looks < 4 * Math.log2(count), `${looks.toFixed(1)} keys looked at for a change`)
   t.ok(moves < 300, `${moves.toFixed(0)} places moved for a change; in one array it would be ten thousand`)
   t.end()

@@ -1,7 +1,6 @@
 // Who has nothing to do is not looked at: a tick costs what is busy in it, however many regions there are.
 import t from 'tap'
-import type { Timed } from '../../../src/store/context/timetable.js'
-import { Timetable } from '../../../src/store/context/timetable.js'
+import { type Timed, Timetable } from '../../../src/store/context/timetable.js'
 import { StoreCluster } from '../kit.js'
 
 class One implements Timed {

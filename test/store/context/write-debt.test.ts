@@ -4,8 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
-import { Cf } from '../../../src/engine/api.js'
-import type { EngineStats } from '../../../src/engine/api.js'
+import { Cf, type EngineStats } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
@@ -57,7 +56,10 @@ t.test('the estimate levels off under writes that keep their debt at the limit',
     ['tables that come and go', 20, 20],
   ] as const) {
     const debt = new WriteDebt()
-    let [live, pending, written, highest] = [300, 60, 0, 0]
+    let live = 300
+    let pending = 60
+    let written = 0
+    let highest = 0
     debt.update(sample(live, pending))
     for (let round = 0; round < 200; round++) {
       debt.update(sample((live -= removed), (pending += 1.2 * removed), written))
@@ -109,7 +111,8 @@ t.test('a drop neither refuses nor slows writes, nor delays snapshots, also afte
 t.test('a follower applies slowly while the debt of writes is far above the limit', async t => {
   const report = reporting(t)
   const stores = new Stores(3)
-  const [keys, value] = [names('k', 64), 'v'.repeat(64 << 10)]
+  const keys = names('k', 64)
+  const value = 'v'.repeat(64 << 10)
   const isApplied = (key: string): boolean => stores.row(stores.on(3), key) !== undefined
   report(stores.on(3).engine, { pendingCompactionBytes: 256 * gib })
   stores.world.runFor(1_100)
@@ -210,7 +213,8 @@ t.test('RocksDB reports that its tables have shrunk, and has no limit of its own
     await flushed(engine)
   }
   const liveBytes = (): number => engine.stats().liveTableBytes!
-  const [start, end] = [utf8('a'), utf8('z')]
+  const start = utf8('a')
+  const end = utf8('z')
   for (const cf of [Cf.Default, Cf.Lock]) await write(new BatchWriter().put(cf, utf8('key'), randomBytes(100_000)))
   t.ok(liveBytes() > 200_000 && liveBytes() < 220_000, `${liveBytes()} bytes`)
   await write(new BatchWriter().deleteRange(Cf.Default, start, end))

@@ -1,14 +1,11 @@
 /** When a region is compacted, on a real engine whose rows differ in size. */
 import { randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
 import { ok } from '../../../src/common/result.js'
-import { Cf } from '../../../src/engine/api.js'
-import type { Engine } from '../../../src/engine/api.js'
-import { BatchWriter, readBatch } from '../../../src/engine/batch-writer.js'
-import type { BatchRecord } from '../../../src/engine/batch-writer.js'
+import { Cf, type Engine } from '../../../src/engine/api.js'
+import { BatchWriter, readBatch, type BatchRecord } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine, tableReads } from '../../../src/engine/rocks-engine.js'
 import { entryHeaderBytes } from '../../../src/store/replica/apply/entry.js'
 import type { Peer } from '../../../src/store/replica/peer.js'
@@ -21,7 +18,8 @@ const rows = Array.from({ length: 5_000 }, (_, at) => at)
 const isLarge = (row: number): boolean => row % 100 === 0
 /** Sparse, so that RocksDB could shorten its index keys. */
 const keyOf = (row: number): Uint8Array => key(`r${String(row * 3).padStart(5, '0')}-suffix`)
-const [large, small] = [rows.filter(isLarge), rows.filter(row => !isLarge(row))]
+const large = rows.filter(isLarge)
+const small = rows.filter(row => !isLarge(row))
 const remove = (some: readonly number[]): BatchWriter =>
   some.reduce((batch, row) => batch.del(Cf.Default, keyOf(row)), new BatchWriter())
 const shrink = (some: readonly number[]): BatchWriter =>

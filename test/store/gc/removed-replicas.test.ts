@@ -3,8 +3,7 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import type { PackedKeys } from '../../../src/common/encoding/packed-keys.js'
-import { Cf } from '../../../src/engine/api.js'
-import type { StageDone } from '../../../src/engine/api.js'
+import { Cf, type StageDone } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { ClearedRanges } from '../../../src/store/gc/cleared-ranges.js'
@@ -102,7 +101,8 @@ t.test('no replica returns during a drop, and rows that the drop uncovers are de
 t.test('the range of a replica that a snapshot replaces is compacted, and never dropped', t => {
   const { stores } = twoRegions()
   const engine = stores.on(3).engine!
-  const [drops, compactions] = [t.capture(engine, 'dropFilesLater'), t.capture(engine, 'compact', () => true)]
+  const drops = t.capture(engine, 'dropFilesLater')
+  const compactions = t.capture(engine, 'compact', () => true)
   stores.remove(1, 3)
   stores.addLearner(1, 3)
   stores.must('the snapshot', () => compactions().length > 0)

@@ -3,8 +3,7 @@ import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { ClusterClock } from '../../../src/server/store/cluster-clock.js'
 import { isLong } from '../../long.js'
-import { play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { play, type Cluster } from '../../pd/cluster-kit.js'
 import { TestEnv } from '../../world.js'
 
 const hour = 3_600_000

@@ -1,7 +1,6 @@
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
-import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
-import type { Load } from '../../../src/common/flow/background-budget.js'
+import { BackgroundBudget, type Load } from '../../../src/common/flow/background-budget.js'
 import { RateBorrower } from '../../../src/common/flow/shared-rate.js'
 import { TokenBucket } from '../../../src/common/flow/token-bucket.js'
 import { ok } from '../../../src/common/result.js'
@@ -63,7 +62,8 @@ await t.test('a pause of the process within a step delays the job for at most a 
 
 await t.test('at a light load, a job yields to heavy requests, and not to its own work', async t => {
   const waitMs = (requestsMs: number): number => {
-    let [nowMs, activeMs] = [0, 0]
+    let nowMs = 0
+    let activeMs = 0
     const clock = { monotonicMs: () => nowMs, activeMs: () => activeMs }
     const budget = new BackgroundBudget(clock, { load: 'light', isOverloaded: false })
     nowMs += 40
@@ -131,7 +131,8 @@ await t.test("catch-up keeps a store's grant after a repair, but not its urgency
 
 await t.test('a waiting upload keeps the cost of its arrival, and late timers do not lower the rate', async t => {
   const stagedAtMs = (lateMs: number, servingUntilMs: number): number => {
-    let [nowMs, isStaged] = [0, false]
+    let nowMs = 0
+    let isStaged = false
     const timers: (() => void)[] = []
     const signal = { load: (servingUntilMs > 0 ? 'serving' : 'idle') as Load, isOverloaded: false }
     const pace = new IngestPace({

@@ -1,10 +1,8 @@
 /** A store with a degraded disk costs that store, never a region. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { defaultStoreConfig } from '../../../src/store/config.js'
 import { isLong, longOnly, rounds } from '../../long.js'
-import { engineKey, play, refusalOf } from '../../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../../pd/cluster-kit.js'
+import { engineKey, play, refusalOf, type Cluster, type Shape } from '../../pd/cluster-kit.js'
 
 const { reserveDiskBytes } = defaultStoreConfig
 const belowReserve = 0.9 * reserveDiskBytes

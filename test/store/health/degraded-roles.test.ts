@@ -3,8 +3,7 @@ import t from 'tap'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
 import type { RegionRoute } from '../../../src/wire/messages.js'
 import { isLong, rounds } from '../../long.js'
-import { engineKey, play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { engineKey, play, type Cluster } from '../../pd/cluster-kit.js'
 
 const forever = 3_600_000
 const faults: Record<string, (c: Cluster, name: string) => void> = {
@@ -89,7 +88,8 @@ for (const [at, [role, prepare]] of Object.entries(roles).entries()) {
         await c.sleep(12_000)
         await endSettling()
         const leaders = async (): Promise<unknown[]> => (await c.routes()).map(({ leader }) => leader?.storeId)
-        const [before, end] = [await leaders(), c.load(put, 300)]
+        const before = await leaders()
+        const end = c.load(put, 300)
         await c.sleep(rounds(6_000, 25_000))
         const { errors, longestMs } = await end()
         t.same(errors, [])

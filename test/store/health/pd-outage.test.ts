@@ -1,7 +1,6 @@
 /** A long outage of PD changes nothing about who leads, and how soon. */
 import t from 'tap'
-import { play } from '../../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../../pd/cluster-kit.js'
+import { play, type Cluster, type Shape } from '../../pd/cluster-kit.js'
 
 const shape: Shape = { members: 1, stores: 3 }
 const leaderOf = (c: Cluster, but?: string): string | undefined =>

@@ -12,8 +12,7 @@ import type { MemEngine } from '../../../src/engine/mem-engine.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { regionKey } from '../../../src/store/replica/apply/state-records.js'
 import type { RpcHandlerContext } from '../../../src/transport/api.js'
-import { StoreCluster, stored, swap } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { StoreCluster, stored, swap, type Machine } from '../kit.js'
 import { Stores } from '../situation-kit.js'
 
 /** From now on this row cannot be read on this machine, nor can whatever a scan finds around it. */

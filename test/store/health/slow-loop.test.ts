@@ -1,10 +1,8 @@
 /** test/pd/conditions.test.ts has the reports of this condition, and the case in which all stores have it. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { peerId } from '../../../src/common/ids.js'
 import { MessageType } from '../../../src/raft/types.js'
-import { play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { play, type Cluster } from '../../pd/cluster-kit.js'
 import { elections, leaderCounts } from '../../pd/conditions-kit.js'
 import { LeasedStores } from '../liveness/kit.js'
 

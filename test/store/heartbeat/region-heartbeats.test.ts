@@ -107,7 +107,8 @@ t.test(
 t.test(
   'a mismatch that passes has only the latest regions resent; a lasting one has each resent once a report',
   async t => {
-    const [cluster, keys] = [new StoreCluster(1), names('k', 299)]
+    const cluster = new StoreCluster(1)
+    const keys = names('k', 299)
     const { reportedRegions, world } = cluster
     cluster.bootstrap(1)
     cluster.elect().store!.splitRegion(cluster.context(cluster.region()), keys.map(utf8), () => {})
@@ -171,7 +172,8 @@ function reportsAfterWrites(cluster: StoreCluster, keys: readonly string[], repo
 
 t.test('regions with few writes are reported in turn, however many there are', async t => {
   for (const count of [70, 140]) {
-    const [cluster, keys] = [new StoreCluster(1), names('k', count)]
+    const cluster = new StoreCluster(1)
+    const keys = names('k', count)
     cluster.bootstrap(1)
     cluster.elect().store!.splitRegion(cluster.context(cluster.region()), keys.map(utf8), () => {})
     const reports = reportsAfterWrites(cluster, keys, 3)
@@ -207,7 +209,8 @@ t.test('with store leases too; a new size and a replica that is down do not wait
 })
 
 t.test('a replica that is down on a live store does not wait behind the regions that were written to', async t => {
-  const [stores, keys] = [new Stores(3), names('k', 140)]
+  const stores = new Stores(3)
+  const keys = names('k', 140)
   stores.on(1).store!.splitRegion(stores.context(stores.region()), keys.map(utf8), () => {})
   stores.link()
   stores.world.runFor(intervalMs)

@@ -1,11 +1,9 @@
 // Regions without requests cost nothing, and still serve requests, fail over and change their members.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { peerId, regionId } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
-import type { Machine } from '../kit.js'
-import { StoreCluster } from '../kit.js'
+import { type Machine, StoreCluster } from '../kit.js'
 
 const keys = Array.from({ length: 10 }, (_, at) => `k${at + 10}`)
 
@@ -36,7 +34,8 @@ const terms = ({ machines }: StoreCluster): number[] =>
 t.test('an idle region costs nothing, sends nothing, and serves the next request', t => {
   const cluster = sleeping(t)
   const before = terms(cluster)
-  const [ticks, messages] = [figure(cluster, 'store_region_ticks_total'), figure(cluster, 'raft_messages_sent_total')]
+  const ticks = figure(cluster, 'store_region_ticks_total')
+  const messages = figure(cluster, 'raft_messages_sent_total')
   cluster.world.runFor(600_000)
   t.equal(figure(cluster, 'store_region_ticks_total') - ticks, 0, 'no ticks in ten minutes')
   t.equal(figure(cluster, 'raft_messages_sent_total') - messages, 0, 'and no messages')

@@ -5,8 +5,15 @@ import { logIndex, peerId, regionId, storeId, term } from '../../../src/common/i
 import { message } from '../../../src/raft/message.js'
 import { EntryType, MessageType } from '../../../src/raft/types.js'
 import type { RpcHandlerContext } from '../../../src/transport/api.js'
-import { decodeLease, encodeLease, isLeaseEnvelope, releaseOf } from '../../../src/wire/lease-heartbeat.js'
-import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../../src/wire/lease-heartbeat.js'
+import {
+  decodeLease,
+  encodeLease,
+  isLeaseEnvelope,
+  releaseOf,
+  type LeaseHeartbeat,
+  type LeaseResponse,
+  type Notice,
+} from '../../../src/wire/lease-heartbeat.js'
 import type { RaftEnvelope } from '../../../src/wire/messages.js'
 import { grantsVote, LeasedStores, noticesIn } from './kit.js'
 

@@ -17,7 +17,8 @@ const isResponse = (one: RaftEnvelope): boolean =>
 /** The time that a read at store 1 takes. @throws if it fails */
 function readMs(stores: LeasedStores): number {
   const { world } = stores
-  const [fromMs, read] = [world.nowMs, stores.get(stores.on(1), 'k')]
+  const fromMs = world.nowMs
+  const read = stores.get(stores.on(1), 'k')
   while (read.done !== true && world.step(fromMs + 5_000)) continue
   if (read.done !== true || read.error !== undefined) throw new Error(JSON.stringify(read))
   return Math.round(world.nowMs - fromMs)
@@ -160,7 +161,8 @@ t.test('a read whose round is not sent, because support has expired, uses ReadIn
   const { world } = stores
   let longestMs = 0
   for (const endMs = world.nowMs + 1_000; world.nowMs < endMs;) {
-    const [fromMs, first] = [world.nowMs, stores.get(stores.on(1), 'k')]
+    const fromMs = world.nowMs
+    const first = stores.get(stores.on(1), 'k')
     world.runFor(0.1)
     const second = stores.get(stores.on(1), 'k')
     while (!(first.done === true && second.done === true) && world.step(endMs + 1_000)) continue
@@ -224,7 +226,8 @@ t.test('a store that stops responds to its waiting reads', async t => {
 t.test('a point read runs during its round, and responds when both have ended', async t => {
   const stores = new LeasedStores()
   let finishSlow = (): void => {}
-  const [quick, slow] = [pointRead(stores), pointRead(stores, 0, respond => (finishSlow = respond))]
+  const quick = pointRead(stores)
+  const slow = pointRead(stores, 0, respond => (finishSlow = respond))
   t.strictSame([quick, slow], Array(2).fill({ runs: 1, responses: [] }))
   stores.world.runFor(5)
   t.strictSame([quick.responses, slow.responses], [[1], []])

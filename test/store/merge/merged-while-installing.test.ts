@@ -1,13 +1,11 @@
 // A store learns that a region was merged while its replica of that region is installing a Raft snapshot.
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
-import { peerId } from '../../../src/common/ids.js'
-import type { RegionId } from '../../../src/common/ids.js'
+import { peerId, type RegionId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { LogStateKind } from '../../../src/engine/api.js'
 import { decodeLogRecord } from '../../../src/store/replica/apply/state-records.js'
-import { StoreCluster } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { StoreCluster, type Machine } from '../kit.js'
 
 interface Scene {
   readonly cluster: StoreCluster

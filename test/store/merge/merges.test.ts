@@ -1,15 +1,13 @@
 /** Two neighbours become one region: with replicas that are not equally far, with ends in between, by entry and by raft snapshot. */
 import t from 'tap'
 import { utf8 } from '../../../src/common/encoding/bytes.js'
-import { peerId, plus, regionId } from '../../../src/common/ids.js'
-import type { RegionId } from '../../../src/common/ids.js'
+import { peerId, plus, regionId, type RegionId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { mergeHistory } from '../../../src/store/replica/apply/merge-records.js'
 import type { Operator } from '../../../src/wire/messages.js'
 import { TestEnv } from '../../pd/kit.js'
-import { StoreCluster } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { StoreCluster, type Machine } from '../kit.js'
 
 /** Two regions, left and right of `m`, with rows in both. */
 function halves(stores: number, seed: number, config = {}): { cluster: StoreCluster; left: Region; right: Region } {
@@ -95,10 +93,8 @@ t.test(
   'writes to the source are acknowledged by another store: the target shows nothing before its own engine has them',
   t => {
     const { cluster, left, right } = halves(3, 5)
-    const [first, second] = [
-      cluster.elect(left.regionId),
-      cluster.machines.find(machine => machine !== cluster.elect(left.regionId))!,
-    ]
+    const first = cluster.elect(left.regionId)
+    const second = cluster.machines.find(machine => machine !== cluster.elect(left.regionId))!
     cluster.mustOperate(
       {
         kind: 'transferLeader',
@@ -312,7 +308,9 @@ for (const laterMerges of [0, 2]) {
       }
       split('c')
       split('m')
-      const [loser, winner, target] = [at('x'), at('a'), at('d')]
+      const loser = at('x')
+      const winner = at('a')
+      const target = at('d')
       const isFrozen = ({ regionId: id, epoch }: Region): boolean =>
         cluster.machines.every(({ store }) => store!.peers(id)[0]?.region.epoch.version === epoch.version + 1)
       const held = new Set([target.regionId])

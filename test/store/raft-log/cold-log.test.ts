@@ -1,13 +1,10 @@
 // A log that has left the page cache is read only in the background.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { StorageError } from '../../../src/common/errors.js'
-import { logIndex, regionId, storeId, term } from '../../../src/common/ids.js'
-import type { RegionId } from '../../../src/common/ids.js'
+import { logIndex, regionId, storeId, term, type RegionId } from '../../../src/common/ids.js'
 import { err } from '../../../src/common/result.js'
 import type { RaftLog, ReadDone } from '../../../src/engine/api.js'
-import { EntryType, MessageType } from '../../../src/raft/types.js'
-import type { Entry } from '../../../src/raft/types.js'
+import { EntryType, MessageType, type Entry } from '../../../src/raft/types.js'
 import type { StoreShared } from '../../../src/store/context/shared.js'
 import { LogWarming } from '../../../src/store/leadership/log-warming.js'
 import { Stores } from '../situation-kit.js'
@@ -20,7 +17,8 @@ function chill(stores: Stores, store: number): { reads: number; onLoop: number; 
   const { log, env } = stores.on(store) as Required<Pick<ReturnType<Stores['on']>, 'log' | 'env'>>
   const ends = new Map(log.regions().map(region => [region.regionId, region.lastIndex + 1]))
   const seen = { reads: 0, onLoop: 0, mostBytes: 0 }
-  let [idleAtMs, waitingBytes] = [0, 0]
+  let idleAtMs = 0
+  let waitingBytes = 0
   const coldOf = (id: RegionId, low: number, high: number): number =>
     Math.max(0, Math.min(high, ends.get(id) ?? 0) - low)
   const afterReads = (count: number, run: () => void): void => {
@@ -28,7 +26,8 @@ function chill(stores: Stores, store: number): { reads: number; onLoop: number; 
     idleAtMs = Math.max(idleAtMs, stores.world.nowMs) + count
     env.setTimer(idleAtMs - stores.world.nowMs, run)
   }
-  const [entries, rewrite] = [log.entries.bind(log), log.rewrite.bind(log)]
+  const entries = log.entries.bind(log)
+  const rewrite = log.rewrite.bind(log)
   log.firstCached = id => logIndex(Math.max(ends.get(id) ?? 0, log.region(id)!.truncatedIndex + 1))
   log.entries = (id, low, high, bytesMax) => {
     const found = entries(id, low, high, bytesMax)
@@ -90,7 +89,9 @@ await t.test(
   'a replicating follower with slow syncs outruns a heavy load after its entries have left the cache',
   async t => {
     const stores = new Stores(3, { checksInvariants: false, raftInflightMessagesMax: 32 })
-    const [leader, region, value] = [stores.on(1), stores.region(1), 'v'.repeat(200 << 10)]
+    const leader = stores.on(1)
+    const region = stores.region(1)
+    const value = 'v'.repeat(200 << 10)
     const log = leader.log!
     // Messages that overtake each other would cause a probe.
     stores.latencyMs = () => 0.5
@@ -127,7 +128,8 @@ function laggingWithHeldReads(t: Test) {
   for (const key of keys) for (let at = 0; at < 5; at++) stores.mustPut(key, 'v'.repeat(200 << 10))
   chill(stores, 1)
   const log = stores.on(1).log!
-  const [read, held] = [log.entriesLater.bind(log), [] as (() => void)[]]
+  const read = log.entriesLater.bind(log)
+  const held = [] as (() => void)[]
   log.entriesLater = (...call) => void held.push(() => read(...call))
   stores.keeps = undefined
   stores.world.runFor(300)

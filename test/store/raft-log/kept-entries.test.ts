@@ -1,6 +1,5 @@
 // A store that returns catches up from the log: what is kept for it, within which budgets, and how fast it is sent.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { StorageError } from '../../../src/common/errors.js'
 import { logIndex, regionId, storeId, term } from '../../../src/common/ids.js'
 import { err, ok } from '../../../src/common/result.js'
@@ -18,7 +17,8 @@ import type { StoreShared } from '../../../src/store/context/shared.js'
 import type { StoreCluster } from '../kit.js'
 import { Stores } from '../situation-kit.js'
 
-const [kib, mib] = [1 << 10, 1 << 20]
+const kib = 1 << 10
+const mib = 1 << 20
 const limit = 16 * kib
 const usualLog = { logGcBytesLimit: defaultStoreConfig.logGcBytesLimit, logGcTickMs: defaultStoreConfig.logGcTickMs }
 
@@ -268,7 +268,8 @@ await t.test('catching up is paced, unless a quorum needs the replica', async t 
     stores.world.runFor(2_500)
     stores.latencyMs = () => 0.5
     if (isNeeded) stores.kill(stores.on(2))
-    let [bytes, firstMs] = [0, 0]
+    let bytes = 0
+    let firstMs = 0
     stores.onSend = ({ to, message: { entries } }) => {
       if (to.storeId !== storeId(3) || entries.length === 0) return
       bytes += entries.reduce((sum, { data }) => sum + data.length, 0)
@@ -319,7 +320,8 @@ await t.test('an entry that cannot be truncated does not pin the log', async t =
 
 /** Appends an entry to the log of a region that has no Peer on store 1, so that nothing truncates it. */
 function growOrphan(stores: Stores, region = 999): void {
-  const [log, id] = [stores.on(1).log!, regionId(region)]
+  const log = stores.on(1).log!
+  const id = regionId(region)
   const index = logIndex((log.region(id)?.lastIndex ?? 0) + 1)
   const batch = log.batch()
   batch.entries(id, [{ index, term: term(1), type: EntryType.Normal, data: new Uint8Array(1) }])
@@ -436,7 +438,8 @@ await t.test('a snapshot replaces kept entries that are unreadable', async t => 
   const log = stores.on(1).log!
   stores.kill(stores.on(3))
   stores.fill('a', 5)
-  const [read, damaged] = [log.entries.bind(log), stores.infoOn(1, stores.ids[0]!)!.lastIndex - 2]
+  const read = log.entries.bind(log)
+  const damaged = stores.infoOn(1, stores.ids[0]!)!.lastIndex - 2
   log.entries = (id, low, high, bytesMax) => {
     if (id === stores.ids[0] && low <= damaged) throw new StorageError('corruption', 'raft log record is damaged')
     return read(id, low, high, bytesMax)

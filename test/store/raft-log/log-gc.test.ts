@@ -1,7 +1,6 @@
 // When log GC flushes the engine, whom it makes wait for a snapshot, and how much it does at a time.
 import t from 'tap'
-import { logIndex, regionId, term } from '../../../src/common/ids.js'
-import type { RegionId } from '../../../src/common/ids.js'
+import { logIndex, regionId, term, type RegionId } from '../../../src/common/ids.js'
 import { MemRaftLog } from '../../../src/engine/mem-raft-log.js'
 import { EntryType } from '../../../src/raft/types.js'
 import type { StoreConfig } from '../../../src/store/api.js'
@@ -13,8 +12,7 @@ import { LogRewriter } from '../../../src/store/raft-log/log-rewriter.js'
 import type { Peer } from '../../../src/store/replica/peer.js'
 import type { StoreShared } from '../../../src/store/context/shared.js'
 import { decodeRaftKey, encodeApplyState } from '../../../src/store/replica/apply/state-records.js'
-import { StoreCluster } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { StoreCluster, type Machine } from '../kit.js'
 
 const mebibyte = 1 << 20
 

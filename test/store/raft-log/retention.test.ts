@@ -1,8 +1,7 @@
 // Which regions a store gives up, at the border of each rule and for arbitrary inputs.
 import t from 'tap'
 import { defaultStoreConfig } from '../../../src/store/config.js'
-import { budgetOf, regionsToGiveUp } from '../../../src/store/raft-log/retention.js'
-import type { KeptRegion } from '../../../src/store/raft-log/retention.js'
+import { budgetOf, regionsToGiveUp, type KeptRegion } from '../../../src/store/raft-log/retention.js'
 import { fc } from '../../fast-check.js'
 
 const mib = 1 << 20

@@ -67,7 +67,8 @@ t.test('on a busy store, the lease renewals of a region that is only read replac
   const stores = new Streaming(3, { ...withHeartbeats, readsByLease: true })
   stores.mustPut('k', 'v')
   const leader = stores.leader()!
-  const [term, region] = [stores.term(leader), stores.region()]
+  const term = stores.term(leader)
+  const region = stores.region()
   const heartbeatsIn = (ms: number): number => {
     let heartbeats = 0
     stores.onSend = ({ message }) => {
@@ -151,7 +152,8 @@ function deferring(): Streaming {
 
 t.test('a follower read gets the deferred entries without a message from the leader', async t => {
   const stores = deferring()
-  const [context, index] = [stores.context(stores.region()), logIndex(stores.infoOn(2, 1)!.committed)]
+  const context = stores.context(stores.region())
+  const index = logIndex(stores.infoOn(2, 1)!.committed)
   stores.isolate(1)
   let visible = 0
   stores.on(2).store!.readReplica(context, { start: emptyBytes, end: emptyBytes, single: false }, index, view => {

@@ -2,8 +2,7 @@
 import t from 'tap'
 import { peerId, storeId } from '../../../src/common/ids.js'
 import { message } from '../../../src/raft/message.js'
-import { MessageType } from '../../../src/raft/types.js'
-import type { Message } from '../../../src/raft/types.js'
+import { MessageType, type Message } from '../../../src/raft/types.js'
 import { DiskState, DiskStates } from '../../../src/store/context/disk-states.js'
 import {
   damagedRowsIn,
@@ -15,7 +14,8 @@ import {
 } from '../../../src/store/replica/heartbeat-signals.js'
 
 const ofType = (type: MessageType, fields: object = {}) => message({ type, from: 1, to: 2, term: 7, ...fields })
-const [heartbeat, response] = [ofType(MessageType.Heartbeat), ofType(MessageType.HeartbeatResponse)]
+const heartbeat = ofType(MessageType.Heartbeat)
+const response = ofType(MessageType.HeartbeatResponse)
 const signalsIn = (one: Message) => [damagedRowsIn(one), diskStateIn(one)]
 const withAll = (one: Message) => withDiskState(withDamagedRows(one), DiskState.Full)
 

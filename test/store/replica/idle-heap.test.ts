@@ -4,7 +4,8 @@ import { utf8 } from '../../../src/common/encoding/bytes.js'
 import { liveBytes } from '../../live-bytes.js'
 import { StoreCluster } from '../kit.js'
 
-const [stores, regionsPerSplit] = [3, 100]
+const stores = 3
+const regionsPerSplit = 100
 const keyOf = (region: number): string => `r${String(region).padStart(5, '0')}`
 
 /** Splits the last region at the keys from `from` to `to`, and waits until all replicas are idle. */

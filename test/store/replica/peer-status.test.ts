@@ -11,7 +11,8 @@ class Status extends PeerStatus {
 }
 
 t.test('a snapshot and a merge never control a replica together', t => {
-  const [installing, claimed] = [new Status(), new Status()]
+  const installing = new Status()
+  const claimed = new Status()
   installing.beginInstall()
   t.throws(() => installing.claimForMerge(), /region 7: a peer cannot be claimed by a merge when it is installing/)
   t.throws(() => installing.beginInstall(), /cannot begin to install/)

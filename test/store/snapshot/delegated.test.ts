@@ -1,8 +1,7 @@
 // A new replica in zone c gets its Raft snapshot from the replica that is already there, or from the leader in a if that one fails.
 import t from 'tap'
 import { equalBytes } from '../../../src/common/encoding/bytes.js'
-import { peerId } from '../../../src/common/ids.js'
-import type { StoreId } from '../../../src/common/ids.js'
+import { peerId, type StoreId } from '../../../src/common/ids.js'
 import type { Region } from '../../../src/common/cluster/region.js'
 import { Cf } from '../../../src/engine/api.js'
 import { engineKeyOf, wireKeyOfText } from '../../../src/rawkv/codec.js'
@@ -11,7 +10,8 @@ import { threeZones } from '../../client/sim-cluster.js'
 import { Zones, zoneRules } from '../../pd/zones-kit.js'
 import { seed } from '../../seed.js'
 
-const [rows, rowBytes] = [20, 20_000]
+const rows = 20
+const rowBytes = 20_000
 const snapshotBytes = rows * rowBytes
 const zones = await Zones.start(
   {
@@ -42,7 +42,8 @@ const inC = (has: boolean): number =>
 
 /** Moves the first region's replica within zone c, and calls `meanwhile` once its snapshot is under way. @returns the bytes from a to c */
 async function move(meanwhile?: (from: number, to: number) => unknown): Promise<number> {
-  const [from, to] = [inC(true), inC(false)]
+  const from = inC(true)
+  const to = inC(false)
   const [{ regionId, epoch, peers }, before] = [first(), geography.bytes('a', 'c')]
   const storeId: StoreId = zones.storeId('c', to)
   const old = peers.find(peer => peer.storeId === zones.storeId('c', from))!

@@ -22,7 +22,8 @@ await t.test('a snapshot reads once for four chunks', async t => {
   const stores = new Stores(4, { snapshotChunkBytes: 1_000 })
   for (const key of names('k', 80)) stores.mustPut(key, 'v'.repeat(930))
   const engine = stores.on(1).engine!
-  const [takeSnapshot, rowsOfReads] = [engine.snapshot.bind(engine), [] as number[]]
+  const takeSnapshot = engine.snapshot.bind(engine)
+  const rowsOfReads = [] as number[]
   engine.snapshot = () => {
     const view = takeSnapshot()
     const scan = view.scanLater.bind(view)

@@ -1,7 +1,6 @@
 /** Raft snapshots that are slow, many, or broken on their way. */
 import t from 'tap'
-import { Cf } from '../../../src/engine/api.js'
-import type { EngineDamage } from '../../../src/engine/api.js'
+import { Cf, type EngineDamage } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { names, Stores } from '../situation-kit.js'
 
@@ -232,7 +231,9 @@ t.test(
       stores.must('the snapshot', () => (stores.infoOn(4, 1)?.applied ?? 0) > 0)
       return sentAtMs.at(-1)! - sentAtMs[0]!
     }
-    const [moved, repaired, idle] = [travelMs(true, false), travelMs(true, true), travelMs(false, false)]
+    const moved = travelMs(true, false)
+    const repaired = travelMs(true, true)
+    const idle = travelMs(false, false)
     t.ok(moved > 250 && repaired < 100 && idle < 100, `8 MiB took ${moved}, ${repaired} and ${idle} ms`)
     t.end()
   },

@@ -5,8 +5,7 @@ import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.j
 import { decodeBytes, encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { regionContains } from '../../../src/common/cluster/region.js'
 import { rangeOfKeys } from '../../../src/common/keys/request-range.js'
-import { Cf } from '../../../src/engine/api.js'
-import type { Engine } from '../../../src/engine/api.js'
+import { Cf, type Engine } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { SimRandom } from '../../../src/sim/random.js'
 import { BusyWatch } from '../../../src/store/context/busy-watch.js'
@@ -48,7 +47,8 @@ t.test('only a load that lasts counts, and all of a second is sampled alike', t 
 })
 
 t.test('a region that has just split reports its old rate, and a second later that of its own keys', t => {
-  const [load, random] = [new RegionLoad(), new SimRandom(7, 'requests')]
+  const load = new RegionLoad()
+  const random = new SimRandom(7, 'requests')
   const reads = [
     [100, 1],
     [100, 1],
@@ -203,7 +203,8 @@ t.test(
 )
 
 t.test('a store reports that it is busy at once, and does not take its own delays for a slow disk', t => {
-  const [busy, clock] = [new BusyWatch(), { atMs: 0, usedMs: 0 }]
+  const busy = new BusyWatch()
+  const clock = { atMs: 0, usedMs: 0 }
   const syncLatency = { ms: 300 }
   const second = (usedMs: number): boolean => {
     clock.atMs += 1_000

@@ -155,7 +155,9 @@ t.test('limits that would cut and merge for ever are refused', t => {
 })
 
 t.test('with a merge size just below the split size, PD merges none of the parts that stores have made', t => {
-  const [maxMergeRegionBytes, regionSplitBytes, regionMaxBytes] = [7_000, 9_600, 14_400]
+  const maxMergeRegionBytes = 7_000
+  const regionSplitBytes = 9_600
+  const regionMaxBytes = 14_400
   const cluster = new StoreCluster(1, 1, { regionSplitBytes, regionMaxBytes })
   cluster.bootstrap(1)
   for (let at = 1_000; at < 2_440; at++) {

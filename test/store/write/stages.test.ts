@@ -4,8 +4,7 @@ import { emptyBytes, utf8 } from '../../../src/common/encoding/bytes.js'
 import { BatchOp, Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import type { EntryPlace } from '../../../src/store/api.js'
-import { StoreCluster } from '../kit.js'
-import type { Machine } from '../kit.js'
+import { StoreCluster, type Machine } from '../kit.js'
 
 interface Story {
   readonly reported: string[]

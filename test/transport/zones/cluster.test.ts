@@ -12,7 +12,8 @@ const { cluster } = world
 const { geography } = cluster
 const hosts = cluster.world.storeHosts
 const { pd } = cluster.connection()
-const [a, c] = [hosts[0]!, hosts[2]!]
+const a = hosts[0]!
+const c = hosts[2]!
 const clientIn = (zone: string): KarstClient => cluster.connection(cluster.machine(zone)).client
 const client = clientIn('a')
 const sixMb = incompressible(6e6)
@@ -45,7 +46,8 @@ async function sendsOnce(t: Test, bytes: number, body: () => Promise<void>): Pro
     sumOf('raft_elections_total'),
     cluster.world.logged.get('transport.raft-link-down'),
   ]
-  const [before, bytesBefore] = [state(), geography.bytes('a', 'c')]
+  const before = state()
+  const bytesBefore = geography.bytes('a', 'c')
   await body()
   await cluster.pause(2_000)
   t.same(state(), before)
@@ -138,7 +140,8 @@ cluster.test("a commit that takes longer than an attempt and than a proposal's t
   shape({ rttMs: 60, mbitPerSecond: 1 })
   const value = sixMb.subarray(0, 2e6)
   await sendsOnce(t, 2e6, async () => {
-    const [startMs, txn] = [cluster.nowMs, client.begin(patient)]
+    const startMs = cluster.nowMs
+    const txn = client.begin(patient)
     txn.put('large', value)
     await txn.commit()
     t.ok(cluster.nowMs - startMs > 15_000)
@@ -173,7 +176,8 @@ if (isLong)
     await cluster.pause(2_000)
     const { region } = (await pd.getRegion(engineKey('large')))!
     shape({ rttMs: 70, mbitPerSecond: 0.4 }, { rttMs: 2 })
-    const [received, failed] = [sumOf('snapshots_received_total'), cluster.world.logged.get('snapshot.send-failed')]
+    const received = sumOf('snapshots_received_total')
+    const failed = cluster.world.logged.get('snapshot.send-failed')
     const peer = region.peers.find(({ storeId }) => storeId === c.identity!.storeId)!
     // PD adds the replica again.
     await pd.addOperator({ kind: 'removePeer', regionId: region.regionId, epoch: region.epoch, peer })

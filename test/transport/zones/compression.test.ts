@@ -10,8 +10,7 @@ import { PeerPath } from '../../../src/transport/peers/peer-path.js'
 import { FrameWriter } from '../../../src/wire/frame-writer.js'
 import { SegmentFlag, encodeSegment, segmentBytesMax } from '../../../src/wire/segments.js'
 import { hello, secret } from '../real.js'
-import { Pair, append, incompressible } from './kit.js'
-import type { PairOptions } from './kit.js'
+import { Pair, append, incompressible, type PairOptions } from './kit.js'
 
 const path = { rttMs: 20, mbitPerSecond: 100 }
 const both = { compression: [zstd, zstd] } as const
@@ -64,7 +63,8 @@ void t.test('snapshots are compressed too, and the bytes are counted by pair of 
     'answered',
   )
   t.equal(Buffer.compare(got[0]!, table), 0)
-  const [metrics, sent] = [pair.links.metrics(), pair.geography.bytes('a', 'b')]
+  const metrics = pair.links.metrics()
+  const sent = pair.geography.bytes('a', 'b')
   t.ok(sent < table.length / 2)
   t.ok(Math.abs(metrics['transport_zone_bytes_total{from="a",to="b"}']! - sent) < 1_000)
   t.equal(metrics['transport_zone_bytes_total{from="b",to="a"}'], pair.geography.bytes('b', 'a'))
@@ -107,7 +107,8 @@ void t.test('a bad segment closes only its connection', async t => {
     encodeSegment(flags, plainBytes, payload, writer)
     return writer.view()
   }
-  const [zipped, nested] = [SegmentFlag.Compressed, segment(0, 1, new Uint8Array(1))]
+  const zipped = SegmentFlag.Compressed
+  const nested = segment(0, 1, new Uint8Array(1))
   const cases = [
     ['store', segment(zipped, segmentBytesMax, compressed(new Uint8Array(50e6))), /does not have the stated/],
     ['store', segment(zipped, 50e6, compressed(new Uint8Array(50e6))), /over the limit of 16256/],

@@ -7,8 +7,7 @@ import { attemptOf } from '../../../src/transport/api.js'
 import { defaultBudgets } from '../../../src/transport/limits.js'
 import { Stall } from '../../../src/transport/memory/stall.js'
 import { context } from '../../wire/samples.js'
-import { Pair, incompressible } from './kit.js'
-import type { PairOptions } from './kit.js'
+import { Pair, incompressible, type PairOptions } from './kit.js'
 
 const sixMb = incompressible(6e6)
 const slow = { rttMs: 70, mbitPerSecond: 8 }

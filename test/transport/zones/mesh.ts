@@ -4,8 +4,7 @@ import type { SimEnv } from '../../../src/sim/sim-env.js'
 import { listenRpc } from '../../../src/transport/incoming/rpc-server.js'
 import { openChannel } from '../../../src/transport/outgoing/rpc-channel.js'
 import { PeerPaths } from '../../../src/transport/peers/peer-paths.js'
-import { createRaftLinks } from '../../../src/transport/peers/raft-links.js'
-import type { RaftLinksHandle } from '../../../src/transport/peers/raft-links.js'
+import { createRaftLinks, type RaftLinksHandle } from '../../../src/transport/peers/raft-links.js'
 import { ok } from '../../../src/common/result.js'
 import type { RaftEnvelope, StoreMeta } from '../../../src/wire/messages.js'
 import { hello, secret } from '../real.js'
@@ -58,7 +57,8 @@ export class Mesh {
       return meta as StoreMeta
     })
     for (const [at, { storeId: id }] of stores.slice(0, 2 * size).entries()) {
-      const [env, paths] = [this.#network.boot(`store-${id}`, zoneOf(at)), new PeerPaths()]
+      const env = this.#network.boot(`store-${id}`, zoneOf(at))
+      const paths = new PeerPaths()
       paths.learn(id, stores)
       const common = { env, secret, hello: () => hello('store', id) }
       this.#members.push({ env, paths, links: createRaftLinks({ ...common, paths, addressOf: to => `store-${to}:1` }) })

@@ -1,11 +1,9 @@
 // Many senders on one slow link, in virtual time. test/sim/shared-link.test.ts has the same with whole stores.
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import { storeId } from '../../../src/common/ids.js'
 import { isLong, longOnly, rounds } from '../../long.js'
 import { Pair, append, incompressible } from './kit.js'
-import { Mesh } from './mesh.js'
-import type { Measured } from './mesh.js'
+import { Mesh, type Measured } from './mesh.js'
 
 const link = { rttMs: 60, mbitPerSecond: 8, queueMs: 1_000 }
 const steadyMs = rounds(4_000, 30_000)

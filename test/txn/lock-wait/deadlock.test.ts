@@ -1,8 +1,7 @@
 /** Transactions that wait for each other in a circle, on regions of several stores: one of them is told, whatever happens to the detector. */
 import t from 'tap'
 import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
-import { storeId } from '../../../src/common/ids.js'
-import type { StoreId, Ts } from '../../../src/common/ids.js'
+import { storeId, type StoreId, type Ts } from '../../../src/common/ids.js'
 import type { KeyError } from '../../../src/common/keys/key-error.js'
 import { SimCluster } from '../../client/sim-cluster.js'
 import { key, TestClient } from '../test-client.js'

@@ -167,7 +167,8 @@ t.test('waits that are over cause no deadlock, even if their ends do not fit in 
 })
 
 t.test('the same start timestamp in another keyspace closes no cycle, and suspends no pushes', async t => {
-  const [one, other] = [Uint8Array.of(0x78, 0, 0, 1, 7), Uint8Array.of(0x78, 0, 0, 2, 7)]
+  const one = Uint8Array.of(0x78, 0, 0, 1, 7)
+  const other = Uint8Array.of(0x78, 0, 0, 2, 7)
   const graph = new WaitGraph(key => key === other)
   t.equal(graph.add({ ...wait(1, 2), key: other }, storeId(1)), undefined)
   t.equal(graph.add({ ...wait(2, 1), key: one }, storeId(1)), undefined)

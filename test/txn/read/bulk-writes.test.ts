@@ -7,7 +7,9 @@ for (const way of ways)
   scenario(`${way} between a read and its commit`, async (t, one) => {
     const { client } = one
     const commitTs = await one.now()
-    const [getter, scanner, beside] = [await client.begin(), await client.begin(), await client.begin()]
+    const getter = await client.begin()
+    const scanner = await client.begin()
+    const beside = await client.begin()
     const writer = await client.begin({ isolation: 'snapshot' })
     await getter.get('k1')
     await scanner.scan({ start: 'k2', end: 'l' }).toArray()

@@ -1,7 +1,6 @@
 /** The work of a serializable transaction's check on RocksDB, in the engine's steps and the records that it examines. */
 import t from 'tap'
-import { idQueries, openSite, queue, writeKeys } from '../../../bench/scenarios/read-check-loads.js'
-import type { Measure } from '../../../bench/scenarios/read-check-loads.js'
+import { idQueries, openSite, queue, writeKeys, type Measure } from '../../../bench/scenarios/read-check-loads.js'
 
 const site = await openSite()
 const { client } = site
@@ -25,7 +24,8 @@ async function commitAfterScan(prefix: string, meanwhile?: () => Promise<unknown
 
 await t.test('unrelated writes add nothing to the check of many ids', async t => {
   const commit = await idQueries(client, 200)
-  const [quiet, busy] = [await commit(0, work), await commit(3_000, work)]
+  const quiet = await commit(0, work)
+  const busy = await commit(3_000, work)
   t.ok(quiet >= 200 && busy <= 2 * quiet, `${busy} against ${quiet}`)
 })
 

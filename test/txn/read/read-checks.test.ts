@@ -42,7 +42,8 @@ for (const [name, reads] of Object.entries(both)) {
 
   void t.test(`${name}: a lock blocks unless it is passed, also while it is only in memory`, async t => {
     const stores = new TxnStores()
-    const [readTs, startTs] = [stores.now(), stores.now()]
+    const readTs = stores.now()
+    const startTs = stores.now()
     stores.stallLogs(true)
     const prewrite = stores.ask('KvPrewrite', stores.prewriteOf(startTs, [put('row', '')], { secondaries: [] }))
     stores.cluster.world.runFor(5)
@@ -58,7 +59,9 @@ for (const [name, reads] of Object.entries(both)) {
     // The store learns PD's time now, so that the check needs no new timestamp, which would raise max_ts too.
     check(stores, reads, stores.now(), stores.now())
     stores.cluster.world.runFor(20)
-    const [startTs, readTs, commitTs] = [stores.now(), stores.now(), stores.now()]
+    const startTs = stores.now()
+    const readTs = stores.now()
+    const commitTs = stores.now()
     t.equal(check(stores, reads, readTs, commitTs), 'passes')
     const { onePcCommitTs } = stores.must(
       'KvPrewrite',
@@ -69,7 +72,8 @@ for (const [name, reads] of Object.entries(both)) {
 
   void t.test(`${name}: a snapshot below the safe point is refused`, async t => {
     const stores = new TxnStores()
-    const [readTs, safePoint] = [stores.now(), stores.now()]
+    const readTs = stores.now()
+    const safePoint = stores.now()
     for (const { store } of stores.cluster.machines) store!.onSafePoint(safePoint)
     t.equal(check(stores, reads, readTs, stores.now()), 'BelowSafePoint')
     t.equal(check(stores, reads, safePoint, stores.now()), 'passes')
@@ -79,14 +83,16 @@ for (const [name, reads] of Object.entries(both)) {
 void t.test('the end of a long range is checked too, also for locks that the index does not track', async t => {
   const stores = new TxnStores()
   const prewrite = (prefix: string, count: number): { keys: Uint8Array[]; startTs: Ts } => {
-    const [startTs, names] = [stores.now(), Array.from({ length: count }, (_, at) => `${prefix}${10_000 + at}`)]
+    const startTs = stores.now()
+    const names = Array.from({ length: count }, (_, at) => `${prefix}${10_000 + at}`)
     const mutations = names.map(name => put(name, ''))
     stores.must('KvPrewrite', stores.prewriteOf(startTs, mutations))
     return { keys: names.map(name => key(name)), startTs }
   }
   for (const prefix of ['ra', 'rb', 'rc', 'rd', 're'])
     stores.must('KvCommit', { ...prewrite(prefix, 900), commitTs: stores.now() })
-  const [readTs, range] = [stores.now(), both['range']!]
+  const readTs = stores.now()
+  const range = both['range']!
   t.equal(check(stores, range, readTs, stores.now()), 'passes')
   const small = prewrite('ry', 1)
   t.equal(check(stores, range, readTs, stores.now()), 'Locked')
@@ -100,10 +106,13 @@ void t.test('the end of a long range is checked too, also for locks that the ind
 
 void t.test('invalid requests are refused', async t => {
   const stores = new TxnStores()
-  const [early, late] = [stores.now(), stores.now()]
+  const early = stores.now()
+  const late = stores.now()
   const sorted = (ranges: number): Uint8Array[] =>
     Array.from({ length: 2 * ranges }, (_, at) => bound(`${10_000 + at}`))
-  const [a, b, c] = [bound('a'), bound('b'), bound('c')]
+  const a = bound('a')
+  const b = bound('b')
+  const c = bound('c')
   for (const bounds of [[], [a], [b, a], [a, a], [a, emptyBytes], [a, c, b, c], sorted(4_097)])
     t.equal(check(stores, { keys: [], bounds }, early, late), 'InvalidArgument')
   t.equal(check(stores, both['key']!, late, early), 'InvalidArgument')

@@ -6,8 +6,7 @@ import { tsMax } from '../../../src/common/keys/ts-codec.js'
 import { readWaitMsMax, waitingReadsMax } from '../../../src/txn/read/read-waits.js'
 import { isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
 import type { RaftEnvelope, Requests } from '../../../src/wire/messages.js'
-import { key, put, TxnStores } from '../stores.js'
-import type { Asked } from '../stores.js'
+import { key, put, TxnStores, type Asked } from '../stores.js'
 
 class Readers extends TxnStores {
   constructor() {
@@ -53,7 +52,8 @@ class Readers extends TxnStores {
 
 t.test('a get returns the values when the last of its locks is committed', async t => {
   const stores = new Readers()
-  const [a, b] = [stores.lock('a'), stores.lock('b')]
+  const a = stores.lock('a')
+  const b = stores.lock('b')
   const asked = stores.get(['a', 'b'])
   stores.must('KvCommit', a)
   t.equal(stores.after(20, asked), 'waiting')

@@ -6,15 +6,20 @@ import { logIndex, regionId, term, ts } from '../../../src/common/ids.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import type { Result } from '../../../src/common/result.js'
 import { PackedRows } from '../../../src/common/encoding/rows.js'
-import { Cf } from '../../../src/engine/api.js'
-import type { Engine, RecordReader } from '../../../src/engine/api.js'
+import { Cf, type Engine, type RecordReader } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { unknownChange } from '../../../src/mvcc/last-change.js'
-import { latestRead, outputFlag, outputHeaderBytes, packedPrefetch, packedRows } from '../../../src/mvcc/packed-read.js'
-import type { PackedRead } from '../../../src/mvcc/packed-read.js'
+import {
+  latestRead,
+  outputFlag,
+  outputHeaderBytes,
+  packedPrefetch,
+  packedRows,
+  type PackedRead,
+} from '../../../src/mvcc/packed-read.js'
 import { parseRead } from '../../../src/mvcc/read-text.js'
 import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import type { RegionView } from '../../../src/store/api.js'

@@ -8,8 +8,7 @@ import type { ReadAt } from '../../../src/mvcc/read.js'
 import { noExtras } from '../../../src/wire/context.js'
 import type { RequestExtras, Responses } from '../../../src/wire/messages.js'
 import type { Machine } from '../../store/kit.js'
-import { key, put, TxnStores } from '../stores.js'
-import type { Asked } from '../stores.js'
+import { key, put, TxnStores, type Asked } from '../stores.js'
 import { useDrawnKnobs, wholePages } from '../../knobs.js'
 
 useDrawnKnobs(t, wholePages)

@@ -12,7 +12,8 @@ useDrawnKnobs(t, {
 t.test('it passes thousands of cached pages of other locks', t => {
   const stores = new TxnStores(1)
   const { cluster } = stores
-  const [finished, open] = [stores.now(), stores.now()]
+  const finished = stores.now()
+  const open = stores.now()
   const puts = Array.from({ length: 3_000 }, (_, at) => put(`row-${at}`, ''))
   stores.must('KvPrewrite', stores.prewriteOf(finished, [put('z', '')], { lockTtl: 60_000n }))
   stores.must('KvPrewrite', stores.prewriteOf(open, puts, { lockTtl: 60_000n }))

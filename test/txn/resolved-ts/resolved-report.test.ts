@@ -1,7 +1,6 @@
 /** What a store tells PD and Prometheus of its resolved timestamp. */
 import t from 'tap'
-import { play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { play, type Cluster } from '../../pd/cluster-kit.js'
 
 const lagOf = (c: Cluster): number => c.figures.get('store-1')!()['txn_resolved_ts_lag_seconds']!
 

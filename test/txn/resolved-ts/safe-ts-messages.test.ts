@@ -29,7 +29,8 @@ function start() {
   const writeFor = (ms: number): void => {
     for (const untilMs = cluster.world.nowMs + ms; cluster.world.nowMs < untilMs; cluster.world.runFor(200))
       for (const name of busy) {
-        const [context, startTs] = [cluster.context(regionOf(name)), stores.now()]
+        const context = cluster.context(regionOf(name))
+        const startTs = stores.now()
         prewrite(name, startTs)
         stores.answerOf(
           stores.send('KvCommit', { context, keys: [key(name)], startTs, commitTs: stores.now() }, leader),

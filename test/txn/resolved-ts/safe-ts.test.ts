@@ -1,16 +1,13 @@
 /** Up to when replicas answer by themselves: exact or not at all, whoever leads, dies, or holds a lock. */
 import t from 'tap'
 import { fromUtf8 } from '../../../src/common/encoding/bytes.js'
-import { regionId, storeId, term } from '../../../src/common/ids.js'
-import type { Ts } from '../../../src/common/ids.js'
+import { regionId, storeId, term, type Ts } from '../../../src/common/ids.js'
 import { tsZero } from '../../../src/common/keys/ts-codec.js'
 import { SafeTs } from '../../../src/txn/resolved-ts/safe-ts.js'
 import { noExtras } from '../../../src/wire/context.js'
 import type { RequestExtras } from '../../../src/wire/messages.js'
-import { swap } from '../../store/kit.js'
-import type { Machine } from '../../store/kit.js'
-import { key, put, TxnStores } from '../stores.js'
-import type { Asked } from '../stores.js'
+import { swap, type Machine } from '../../store/kit.js'
+import { key, put, TxnStores, type Asked } from '../stores.js'
 import { useDrawnKnobs } from '../../knobs.js'
 
 useDrawnKnobs(t)
@@ -232,7 +229,8 @@ t.test('a leader that has not applied its own split shows nothing old of the key
   const child = cluster.at('x\0\0\0a')
   const leader = cluster.elect(child)
   t.same([leader === slow, slow.store!.peers(0).length], [false, 1])
-  const [context, startTs] = [cluster.context(cluster.region(child)), stores.now()]
+  const context = cluster.context(cluster.region(child))
+  const startTs = stores.now()
   stores.answerOf(stores.send('KvPrewrite', { ...stores.prewriteOf(startTs, [put('a', 'two')]), context }, leader))
   const commitTs = stores.now()
   stores.answerOf(stores.send('KvCommit', { context, keys: [key('a')], startTs, commitTs }, leader))

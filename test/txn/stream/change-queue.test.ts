@@ -7,8 +7,7 @@ import { ts } from '../../../src/common/ids.js'
 import type { Change } from '../../../src/mvcc/changes.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import { SimRandom } from '../../../src/sim/random.js'
-import { ChangeQueue } from '../../../src/txn/stream/change-queue.js'
-import type { QueueStatus } from '../../../src/txn/stream/change-queue.js'
+import { ChangeQueue, type QueueStatus } from '../../../src/txn/stream/change-queue.js'
 import { rounds } from '../../long.js'
 import { seed } from '../../seed.js'
 
@@ -50,7 +49,8 @@ function queueIn(status: QueueStatus): ChangeQueue {
 
 t.test('a page begins only when one is needed, and ends only while it is being read', async t => {
   for (const status of statuses) {
-    const [begin, end] = [() => queueIn(status).beginPage(ts(40n)), () => queueIn(status).endPage(page([]))]
+    const begin = () => queueIn(status).beginPage(ts(40n))
+    const end = () => queueIn(status).endPage(page([]))
     if (status === 'unscanned' || status === 'scanning') t.same(begin(), status === 'scanning' ? atM : emptyBytes)
     else t.throws(begin, { name: 'AssertionError', message: `cannot begin a page when it is ${status}` })
     if (status === 'reading') t.doesNotThrow(end)
@@ -72,7 +72,9 @@ t.test('an applied commit is queued behind the cursor, and left to the scan ahea
 
 t.test('a commit during a read is queued once, whether or not the page has it', async t => {
   const queue = queueIn('reading')
-  const [seen, unseen, ahead] = [change('a', 40n), change('b', 40n), change('z', 40n)]
+  const seen = change('a', 40n)
+  const unseen = change('b', 40n)
+  const ahead = change('z', 40n)
   for (const one of [seen, unseen, ahead]) queue.addApplied(one)
   queue.endPage(page([{ ...seen }], atM))
   t.same(queue.peek(9), [seen, unseen])

@@ -3,8 +3,7 @@ import type { Ts } from '../../../src/common/ids.js'
 import { rounds } from '../../long.js'
 import { key, put } from '../stores.js'
 import { prewriteOf } from '../test-client.js'
-import { scenario } from '../watch/importer.js'
-import type { Importer } from '../watch/importer.js'
+import { scenario, type Importer } from '../watch/importer.js'
 import type { Received } from './consumer.js'
 
 /** Locks a key in each of `count` regions, which three stores lead, and follows them all. */

@@ -12,11 +12,9 @@ import { versionKey } from '../../../src/mvcc/keys.js'
 import type { RequestContext } from '../../../src/wire/messages.js'
 import { drawKnobs } from '../../knobs.js'
 import { rounds } from '../../long.js'
-import { engineKey, play } from '../../pd/cluster-kit.js'
-import type { Cluster } from '../../pd/cluster-kit.js'
+import { engineKey, play, type Cluster } from '../../pd/cluster-kit.js'
 import { key, put } from '../stores.js'
-import { Consumer, nameOf } from './consumer.js'
-import type { Received } from './consumer.js'
+import { Consumer, nameOf, type Received } from './consumer.js'
 
 const whole: KeyRange = { start: engineKey('a', 'x'), end: engineKey('z', 'x') }
 
@@ -93,7 +91,8 @@ function historyOf(c: Cluster, upTo: Ts): Promise<Map<string, string>> {
     api.readReplica({ regionId, epoch, peerId, timeoutMs: 0 }, { ...whole, single: true }, applied as never, viewed => {
       if (!viewed.ok) throw new Error(viewed.error.kind)
       const { reader } = viewed.value
-      const [history, newest] = [new Map<string, string>(), new Map<string, string | undefined>()]
+      const history = new Map<string, string>()
+      const newest = new Map<string, string | undefined>()
       for (const row of reader.scan({ cf: Cf.Write, ...whole, rowsMax: 1e6, bytesMax: 1e9 }).rows.toReversed()) {
         const change = changeOf(row.key, row.value)
         if (change === undefined || change.commitTs > upTo) continue
@@ -165,11 +164,13 @@ for (let seed = 1; seed <= rounds(1, 30); seed++) {
 
 await t.test('the primary key may be in a region of which the store has no replica', t =>
   play(t, { members: 1, stores: 4 }, async c => {
-    const [near, far] = [engineKey('a', 'x'), engineKey('p', 'x')]
+    const near = engineKey('a', 'x')
+    const far = engineKey('p', 'x')
     const first = await leaderOf(c, near)
     await new Promise(resolve => c.stores.get(first.store)!.splitRegion(first.context, [engineKey('m', 'x')], resolve))
     await c.until('the regions are apart', async () => {
-      const [one, other] = [await leaderOf(c, near), await leaderOf(c, far)]
+      const one = await leaderOf(c, near)
+      const other = await leaderOf(c, far)
       if (c.stores.get(one.store)!.regionAt(far) === undefined) return true
       const { regionId, epoch } = other.context
       const { peers } = c.stores.get(other.store)!.regionAt(far)!

@@ -8,10 +8,8 @@ import { encodeWrite, newWrite, WriteType } from '../../../src/mvcc/write.js'
 import { drawKnobs } from '../../knobs.js'
 import { SimLog } from '../../logbackup/kit.js'
 import { key } from '../stores.js'
-import { scenario } from '../watch/importer.js'
-import type { Importer } from '../watch/importer.js'
-import { nameOf } from './consumer.js'
-import type { Received } from './consumer.js'
+import { scenario, type Importer } from '../watch/importer.js'
+import { nameOf, type Received } from './consumer.js'
 
 const write = (one: Importer, name: string): Promise<void> => one.client.transact(txn => txn.put(name, 'written'))
 
@@ -88,7 +86,8 @@ for (const way of ['file', 'KvIngest', 'direct KvIngest', 'restore'] as const)
   scenario(
     `${way}: keys on both sides of running streams are accepted, and one among them is refused`,
     async (t, one) => {
-      const [startTs, commitTs] = [await one.now(), await one.now()]
+      const startTs = await one.now()
+      const commitTs = await one.now()
       const restored = encodeWrite(newWrite(WriteType.Put, startTs, utf8('restored'), unknownChange, 0n))
       const ingest = (...names: string[]): Promise<void> =>
         way === 'restore' ? one.ingestRow(names, Cf.Write, commitTs, restored) : one.ingest(names, commitTs, way)
@@ -113,7 +112,8 @@ for (const way of ['file', 'KvIngest', 'direct KvIngest', 'restore'] as const)
   )
 
 scenario('a restored file from below the safe point spares a paused stream between its keys', async (t, one) => {
-  const [startTs, commitTs] = [await one.now(), await one.now()]
+  const startTs = await one.now()
+  const commitTs = await one.now()
   await write(one, 'm1')
   const from = await one.now()
   await one.c.pd.raiseSafePoint(from)
@@ -129,7 +129,8 @@ const restoredAt = (startTs: Ts, value = 'restored'): Uint8Array =>
   encodeWrite(newWrite(WriteType.Put, startTs, utf8(value), unknownChange, 0n))
 
 scenario('a large restored file spares a paused stream between its keys', async (t, one) => {
-  const [startTs, commitTs] = [await one.now(), await one.now()]
+  const startTs = await one.now()
+  const commitTs = await one.now()
   await write(one, 'm1')
   const from = await one.now()
   const long = 'k'.repeat(2_000)
@@ -140,7 +141,8 @@ scenario('a large restored file spares a paused stream between its keys', async 
 })
 
 scenario('later restores in the region do not close the gap between two restored tables', async (t, one) => {
-  const [startTs, commitTs] = [await one.now(), await one.now()]
+  const startTs = await one.now()
+  const commitTs = await one.now()
   await write(one, 'm1')
   const from = await one.now()
   const rowsOf = (table: string): string[] => Array.from({ length: 8 }, (_, at) => `${table}${at}`)
@@ -161,7 +163,8 @@ scenario('a version that is stored above a rollback record is found too', async 
 
 scenario('an ingested delete that GC may have removed is a gap', async (t, one) => {
   await write(one, 'm')
-  const [commitTs, from] = [await one.now(), await one.now()]
+  const commitTs = await one.now()
+  const from = await one.now()
   await one.ingest(['a', 'm', 'z'], commitTs, 'deletes in a file')
   await one.c.pd.raiseSafePoint(from)
   await one.c.until('the stores know it', () => [...one.c.stores.values()].every(store => store.safePoint >= from))
@@ -171,7 +174,9 @@ scenario('an ingested delete that GC may have removed is a gap', async (t, one) 
 
 scenario('a feed that subscribes during an ingest of its keys either refuses it or fails', async (t, one) => {
   for (let round = 0; round < 12; round++) {
-    const [commitTs, from, name] = [await one.now(), await one.now(), `k${10 + round}`]
+    const commitTs = await one.now()
+    const from = await one.now()
+    const name = `k${10 + round}`
     const ingesting = one.ingest(['a', name, 'z'], commitTs).then(
       () => ['ingest'],
       () => [],
@@ -190,7 +195,8 @@ scenario(
     const logged = (): number =>
       [...log.bucket.files].reduce((sum, [path, { length }]) => sum + (path.endsWith('.log') ? length : 0), 0)
     await log.start(one.c)
-    const [commitTs, long] = [await one.now(), 'l'.repeat(50_000)]
+    const commitTs = await one.now()
+    const long = 'l'.repeat(50_000)
     await one.client.transact(txn => txn.put('m', long))
     await log.catchUp(one.c)
     const before = logged()

@@ -1,14 +1,12 @@
 /** What a subscription receives from its store, in virtual time. */
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { BackgroundBudget } from '../../../src/common/flow/background-budget.js'
 import { isDestruction } from '../../../src/meta/files/ingest-history.js'
 import { isLeaseEnvelope } from '../../../src/wire/lease-heartbeat.js'
-import type { Test } from 'tap'
 import { emptyBytes, fromUtf8, utf8 } from '../../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { PackedRows } from '../../../src/common/encoding/rows.js'
-import { physicalOf, regionId } from '../../../src/common/ids.js'
-import type { Ts } from '../../../src/common/ids.js'
+import { physicalOf, regionId, type Ts } from '../../../src/common/ids.js'
 import { tsNext, tsPrevious, tsZero } from '../../../src/common/keys/ts-codec.js'
 import { KeyCodec } from '../../../src/common/keys/key-codec.js'
 import { err } from '../../../src/common/result.js'
@@ -20,8 +18,7 @@ import type { ChangeStream, ConsumerKind, SubscribeRequest, Subscription } from 
 import type { Requests } from '../../../src/wire/messages.js'
 import { readAt } from '../model-client.js'
 import { key, put, TxnStores } from '../stores.js'
-import { Consumer, nameOf, textOf } from './consumer.js'
-import type { Received } from './consumer.js'
+import { Consumer, nameOf, textOf, type Received } from './consumer.js'
 
 const del = (name: string): Mutation => put(name, '', { op: 'Del' })
 const between = (start: string, end: string): Pick<SubscribeRequest, 'start' | 'end'> => ({
@@ -118,7 +115,8 @@ scenario('every commit path delivers its start timestamp, old value and source, 
   starts.push(world.prewrite([put('a', '')], { txnSource: 1n << 40n }))
   world.must('KvResolveLock', { fates: [{ startTs: starts[3]!, commitTs: world.now() }], keys: [] })
   starts.push(world.write([put('a', 'last')]).startTs)
-  const [scanned, plain] = [world.subscribe(from), world.subscribe(from, { wantsOldValues: false })]
+  const scanned = world.subscribe(from)
+  const plain = world.subscribe(from, { wantsOldValues: false })
   for (const received of [live, scanned, plain]) world.reach(received)
   const texts = [`before -> ${long}`, `${long} -> one phase`, 'one phase -> none', 'none -> ', ' -> last']
   t.same(
@@ -343,7 +341,8 @@ scenario('keys of the V1 view have their old values, and the store resolves thei
   const long = 'l'.repeat(3_000)
   const putV1 = (name: string, value: string): Mutation => put(name, value, { key: v1.toStored(utf8(name)) })
   world.write([putV1('t', long), putV1('t\0', 'before')])
-  const [from, range] = [world.now(), v1.engineRange(utf8('t'), utf8('u'))]
+  const from = world.now()
+  const range = v1.engineRange(utf8('t'), utf8('u'))
   const live = world.subscribe(from, range)
   world.reach(live)
   const mutations = ['s', 't', 't\0', 't, in two groups', 'u'].map(name => putV1(name, 'new'))
@@ -370,7 +369,8 @@ scenario('keys of the V1 view have their old values, and the store resolves thei
 scenario('old timestamps that correct clients commit at are not late', (t, world) => {
   const feed = world.subscribe(world.now(), between('a', 'i'))
   const backup = world.subscribe(world.now(), {}, world.consumer('backup'))
-  const [lockTtl, oldTs] = [600_000n, world.now()]
+  const lockTtl = 600_000n
+  const oldTs = world.now()
   const rewrittenTs = world.write([put('a', '1')]).commitTs
   const fallsBack = world.now()
   for (const received of [feed, backup]) world.reach(received)
@@ -411,7 +411,8 @@ for (const how of ['KvCommit', 'KvResolveLock'] as const) {
     const from = world.now()
     const [feed, beside] = [between('a', 'b'), between('b', 'c')].map(range => world.subscribe(from, range))
     const backup = world.subscribe(from, {}, world.consumer('backup'))
-    const [startTs, commitTs] = [world.now(), world.now()]
+    const startTs = world.now()
+    const commitTs = world.now()
     for (const received of [feed!, backup]) world.reach(received)
     world.prewrite([put('a', 'late')], {}, startTs)
     if (how === 'KvCommit') world.must(how, { keys: [key('a')], startTs, commitTs })
@@ -429,7 +430,9 @@ for (const how of ['KvCommit', 'KvResolveLock'] as const) {
 }
 
 scenario('a Lock record that is committed at or below its last change does not send readers upwards', (t, world) => {
-  const [first, second, below] = [world.now(), world.now(), world.now()]
+  const first = world.now()
+  const second = world.now()
+  const below = world.now()
   const { commitTs: changed } = world.write([put('a', 'later')])
   const lock = [put('a', '', { op: 'Lock' })]
   for (let count = 0; count < lastChangeJumpMin; count++) world.write(lock)
@@ -453,7 +456,8 @@ scenario('a Lock record that is committed at or below its last change does not s
 })
 
 scenario('a commit below the position of a watch fails the watch', (t, world) => {
-  const [startTs, commitTs] = [world.now(), world.now()]
+  const startTs = world.now()
+  const commitTs = world.now()
   const poll = (after: Ts, wanted: Ts): unknown => {
     const request = { ...between('a', 'b'), after, afterKey: emptyBytes, wanted, waitMs: 500 }
     const asked = world.ask('KvWatch' as 'KvGet', request as never)
@@ -487,7 +491,8 @@ scenario('a stalled consumer stays within the memory limit, delays nobody, and m
   world.stream.configure({ memoryBytes })
   const from = world.now()
   const stalled = world.consumer()
-  const [slow, fast] = [world.subscribe(from, {}, stalled), world.subscribe(from)]
+  const slow = world.subscribe(from, {}, stalled)
+  const fast = world.subscribe(from)
   world.reach(slow)
   stalled.pause()
   for (let round = 0; round < 30; round++) {
@@ -614,14 +619,16 @@ scenario("scans are limited in number and rate, and keep within the store's budg
 scenario('a checkpoint below the safe point is a gap, also when the safe point passes a stalled one', (t, world) => {
   world.write([put('a', '1')])
   const consumer = world.consumer()
-  const [stalled, healthy] = [world.subscribe(world.now(), {}, consumer), world.subscribe(world.now())]
+  const stalled = world.subscribe(world.now(), {}, consumer)
+  const healthy = world.subscribe(world.now())
   world.reach(stalled)
   consumer.pause()
   const safePoint = world.now()
   world.write([put('a', '2')])
   world.reach(healthy)
   world.cluster.leader()!.store!.onSafePoint(safePoint)
-  const [below, at] = [world.subscribe(tsPrevious(safePoint)), world.subscribe(safePoint)]
+  const below = world.subscribe(tsPrevious(safePoint))
+  const at = world.subscribe(safePoint)
   world.run(300)
   for (const { error, changes } of [stalled, below]) t.match([error, changes.length], [{ cause: 'safePoint' }, 0])
   t.same([at.changes.map(textOf), at.error, healthy.error], [['a: 1 -> 2'], undefined, undefined])
@@ -710,7 +717,8 @@ scenario('a scan reports no progress after its consumer has lost changes to an e
 
 scenario('an exception in a consumer ends its subscriptions, and no others', (t, world) => {
   const consumer = world.consumer()
-  const [broken, other] = [world.subscribe(world.now(), {}, consumer), world.subscribe(world.now())]
+  const broken = world.subscribe(world.now(), {}, consumer)
+  const other = world.subscribe(world.now())
   consumer.onEvent = () => {
     throw new Error('a bug in the consumer')
   }

@@ -1,6 +1,5 @@
 /** A cluster in virtual time, with ways to ingest rows, move its regions and follow its changes. */
-import t from 'tap'
-import type { Test } from 'tap'
+import t, { type Test } from 'tap'
 import type { KarstClient } from '../../../src/client/client.js'
 import { KarstError } from '../../../src/client/errors.js'
 import type { WatchOptions } from '../../../src/client/txn/watch.js'
@@ -12,11 +11,9 @@ import type { Cf } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { versionKey } from '../../../src/mvcc/keys.js'
 import type { RequestContext, Requests, RpcName } from '../../../src/wire/messages.js'
-import { engineKey, play, refusalOf } from '../../pd/cluster-kit.js'
-import type { Cluster, Shape } from '../../pd/cluster-kit.js'
+import { engineKey, play, refusalOf, type Cluster, type Shape } from '../../pd/cluster-kit.js'
 import { key } from '../stores.js'
-import { Consumer } from '../stream/consumer.js'
-import type { Received } from '../stream/consumer.js'
+import { Consumer, type Received } from '../stream/consumer.js'
 
 const options = { timeoutMs: 10_000 }
 export const ways = ['file', 'deletes in a file', 'KvIngest', 'direct KvIngest', 'KvIngest of deletes'] as const
@@ -146,7 +143,9 @@ export class Importer {
 
   /** Watches until the present. @returns the keys that were delivered, and last the code of an error */
   async watch(watched: WatchOptions): Promise<string[]> {
-    const [untilTs, stop, seen] = [await this.now(), new AbortController(), [] as string[]]
+    const untilTs = await this.now()
+    const stop = new AbortController()
+    const seen = [] as string[]
     const watch = this.client.watch({ ...watched, signal: stop.signal })
     const follow = async (): Promise<void> => {
       try {
@@ -166,7 +165,9 @@ export class Importer {
 
   /** Lets a watch of `k` pass a timestamp, and ingests at that timestamp on another leader. */
   async ingestBehindWatch(way: Way = 'file'): Promise<Record<'before' | 'passed' | 'after', Ts>> {
-    const [before, commitTs, passed] = [await this.now(), await this.now(), await this.now()]
+    const before = await this.now()
+    const commitTs = await this.now()
+    const passed = await this.now()
     await this.watch({ prefix: 'k', from: before })
     await this.transfer('k')
     await this.ingest(['k1', 'k3'], commitTs, way)

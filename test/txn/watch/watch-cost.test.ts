@@ -9,8 +9,7 @@ import { Backlog, PastChanges } from '../../../src/mvcc/past-changes.js'
 import { RangeIndex } from '../../../src/mvcc/range-index.js'
 import { WatchBacklogs } from '../../../src/txn/watch/watch-backlogs.js'
 import { fc } from '../../fast-check.js'
-import { key, put, TxnStores } from '../stores.js'
-import type { Asked } from '../stores.js'
+import { key, put, TxnStores, type Asked } from '../stores.js'
 import { TestEnv } from '../../world.js'
 
 const poll = (
@@ -122,7 +121,8 @@ t.test("a waiting watcher gets its change when the region's change log overflows
 t.test("backlogs are shortened to fit the store's budget, and all stay usable", t => {
   const backlogs = new WatchBacklogs(new TestEnv())
   const entry = `${'\0'.repeat(7)}\x05`.padEnd(8_000, 'k')
-  const [from, to] = [afterAll(1n as Ts), afterAll(9n as Ts)]
+  const from = afterAll(1n as Ts)
+  const to = afterAll(9n as Ts)
   const ranges = Array.from({ length: 20 }, (_, at) => `range ${at}`)
   for (const range of ranges) backlogs.add(range, new Backlog(from, to, new Array<string>(2_000).fill(entry)))
   t.ok(backlogs.bytes <= 64 << 20 && backlogs.bytes > 32 << 20)

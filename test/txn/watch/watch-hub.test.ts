@@ -1,14 +1,12 @@
 /** What a store tells watchers, in virtual time: when, how much, and where somebody else has to go on. */
 import t from 'tap'
 import { compareBytes, emptyBytes, fromUtf8 } from '../../../src/common/encoding/bytes.js'
-import { regionId } from '../../../src/common/ids.js'
-import type { Ts } from '../../../src/common/ids.js'
+import { regionId, type Ts } from '../../../src/common/ids.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { tsNext, tsPrevious, tsZero } from '../../../src/common/keys/ts-codec.js'
 import { changeHeaderBytes } from '../../../src/mvcc/changes.js'
 import type { Requests, Responses } from '../../../src/wire/messages.js'
-import { key, put, TxnStores } from '../stores.js'
-import type { Asked } from '../stores.js'
+import { key, put, TxnStores, type Asked } from '../stores.js'
 
 type Watching = Partial<Omit<Requests['KvWatch'], 'context'>>
 const everywhere = { start: encodeBytes(key('a')), end: encodeBytes(key('z')) }
@@ -153,7 +151,8 @@ t.test('behind a commit comes the very next timestamp, once, though the region i
     const { cluster } = stores
     // Who watches makes the leader remember what comes from then on.
     if (isRemembered) t.same(collect(stores, stores.now(), 1), [])
-    const [first, second] = [stores.now(), stores.now()]
+    const first = stores.now()
+    const second = stores.now()
     stores.must('KvPrewrite', stores.prewriteOf(first, [put('b', '1'), put('n', '1')]))
     stores.must('KvPrewrite', stores.prewriteOf(second, [put('c', '2'), put('o', '2')]))
     const commitTs = stores.now()
@@ -213,7 +212,9 @@ t.test(
       bytes = Math.max(bytes, stores.txnsOf(stores.cluster.leader()!).metrics().txn_watch_bytes!)
     }
     t.equal(collect(stores, from, 1).length, 0, 'somebody watches already')
-    const [startTs, rows, perRequest] = [stores.now(), 14_000, 1_000]
+    const startTs = stores.now()
+    const rows = 14_000
+    const perRequest = 1_000
     const value = 'v'.repeat(700)
     const names = Array.from({ length: rows }, (_, at) => `row${String(at).padStart(6, '0')}`)
     const parts = Array.from({ length: rows / perRequest }, (_, at) =>

@@ -87,7 +87,9 @@ scenario(
 )
 
 scenario('the next leader closes a range that a crash left open', async (t, one) => {
-  const [before, commitTs, passed] = [await one.now(), await one.now(), await one.now()]
+  const before = await one.now()
+  const commitTs = await one.now()
+  const passed = await one.now()
   const { store, context } = await one.leader('k')
   const ingesting = one.ingest(['k1', 'k3'], commitTs).then(
     () => 'acknowledged',
@@ -103,7 +105,8 @@ scenario('the next leader closes a range that a crash left open', async (t, one)
 })
 
 scenario('a watch from before the ingest pages through it, also across a leader change and a split', async (t, one) => {
-  const [before, commitTs] = [await one.now(), await one.now()]
+  const before = await one.now()
+  const commitTs = await one.now()
   const names = Array.from({ length: 5 }, (_, at) => `k${at}`)
   for (const name of names) await one.ingest([name], commitTs, 'file', 'x'.repeat(600_000))
   const seen: string[] = []
@@ -116,7 +119,8 @@ scenario('a watch from before the ingest pages through it, also across a leader 
 })
 
 scenario('a watch that has read one ingest fails at a second one behind it', async (t, one) => {
-  const [before, commitTs] = [await one.now(), await one.now()]
+  const before = await one.now()
+  const commitTs = await one.now()
   await one.ingest(['k1', 'k2', 'k3'], commitTs, 'file', 'x'.repeat(600_000))
   const changes = one.client.watch({ prefix: 'k', from: before })[Symbol.asyncIterator]()
   await changes.next()
@@ -129,7 +133,8 @@ scenario('a watch that has read one ingest fails at a second one behind it', asy
 })
 
 scenario('a backlog from before an ingest is not served after it', async (t, one) => {
-  const [before, commitTs] = [await one.now(), await one.now()]
+  const before = await one.now()
+  const commitTs = await one.now()
   await one.client.transact(txn => {
     txn.put('k9', 'x'.repeat(5_000))
   })
@@ -187,7 +192,9 @@ for (const isOldestPast of [true, false])
   )
 
 scenario('a commit record whose value comes in a later file is not skipped', async (t, one) => {
-  const [before, startTs, commitTs] = [await one.now(), await one.now(), await one.now()]
+  const before = await one.now()
+  const startTs = await one.now()
+  const commitTs = await one.now()
   await one.ingestRow(
     'k1',
     Cf.Write,

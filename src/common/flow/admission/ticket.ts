@@ -1,6 +1,5 @@
 /** The terms on which a request waits: its priority, its share, and how long a wait is too long. */
-import { backgroundClaim, waitingShareOf } from '../claim.js'
-import type { Claim } from '../claim.js'
+import { backgroundClaim, waitingShareOf, type Claim } from '../claim.js'
 import type { Priority } from '../priority.js'
 import type { ReadHints, Refusal, WaitingRequest } from '../waiting-request.js'
 import { admissionLimits } from './limits.js'

@@ -1,17 +1,21 @@
 // A plan carries no column names, so an overflow error quotes the values of the operands.
-import { strict, vectorized } from '../../expr/signature.js'
-import type { Call, Evaluate, Family, Operand, Signature } from '../../expr/signature.js'
-import { newNumberVector, newVector, setValue } from '../../expr/vector.js'
-import type { Selection, Vector } from '../../expr/vector.js'
+import {
+  strict,
+  vectorized,
+  type Call,
+  type Evaluate,
+  type Family,
+  type Operand,
+  type Signature,
+} from '../../expr/signature.js'
+import { newNumberVector, newVector, setValue, type Selection, type Vector } from '../../expr/vector.js'
 import type { Context } from '../../types/context.js'
 import { incorrectValue, outOfRange } from '../../types/convert.js'
-import { scaleMax } from '../../types/decimal.js'
-import type { Decimal } from '../../types/decimal.js'
+import { scaleMax, type Decimal } from '../../types/decimal.js'
 import { SqlError } from '../../types/errors.js'
 import { isUnsigned } from '../../types/field-type.js'
 import { formatRealInMessage } from '../../types/real.js'
-import { int64Max, int64Min, toInt, uint64Max, wrapInt } from '../../types/values.js'
-import type { Int } from '../../types/values.js'
+import { int64Max, int64Min, toInt, uint64Max, wrapInt, type Int } from '../../types/values.js'
 
 type Operator = '+' | '-' | '*'
 
@@ -110,7 +114,8 @@ function exactInt(operator: Operator, left: Int, right: Int, unsigned: boolean):
     const value = apply(operator, left, right) + 0
     if (Number.isSafeInteger(value) && (value >= 0 || !unsigned)) return value
   }
-  const [a, b] = [BigInt(left), BigInt(right)]
+  const a = BigInt(left)
+  const b = BigInt(right)
   return checkedInt(
     operator === '+' ? a + b : operator === '-' ? a - b : a * b,
     unsigned,

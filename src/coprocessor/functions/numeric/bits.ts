@@ -1,8 +1,6 @@
 // Bit operators read their operands as unsigned 64-bit integers, and return one.
-import { strict } from '../../expr/signature.js'
-import type { Family, Signature } from '../../expr/signature.js'
-import { wrapInt } from '../../types/values.js'
-import type { Int } from '../../types/values.js'
+import { strict, type Family, type Signature } from '../../expr/signature.js'
+import { wrapInt, type Int } from '../../types/values.js'
 
 const bitsOf = (value: Int): bigint => BigInt.asUintN(64, BigInt(value))
 const fits32Bits = (value: Int): value is number => typeof value === 'number' && value >>> 0 === value

@@ -1,8 +1,6 @@
 // Casts among integers, reals, decimals and strings. In a UNION, a negative value that is cast to an unsigned type becomes zero.
-import { strict, vectorized } from '../../expr/signature.js'
-import type { Call, Family } from '../../expr/signature.js'
-import { newNumberVector } from '../../expr/vector.js'
-import type { Vector } from '../../expr/vector.js'
+import { strict, vectorized, type Call, type Family } from '../../expr/signature.js'
+import { newNumberVector, type Vector } from '../../expr/vector.js'
 import {
   decimalToInt,
   realToDecimal,
@@ -16,8 +14,7 @@ import { Decimal } from '../../types/decimal.js'
 import { MysqlType, isUnsigned } from '../../types/field-type.js'
 import { fitDecimal, fitReal, fitString } from '../../types/fit.js'
 import { formatReal } from '../../types/real.js'
-import { wrapInt } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { wrapInt, type Bytes, type Int } from '../../types/values.js'
 
 const clipsNegative = ({ inUnion, type }: Call): boolean => inUnion && isUnsigned(type)
 

@@ -1,10 +1,7 @@
-import { repeating, vectorized } from '../../expr/signature.js'
-import type { Call, Evaluate, Family, Signature } from '../../expr/signature.js'
-import { newNumberVector } from '../../expr/vector.js'
-import type { Selection, Vector } from '../../expr/vector.js'
+import { repeating, vectorized, type Call, type Evaluate, type Family, type Signature } from '../../expr/signature.js'
+import { newNumberVector, type Selection, type Vector } from '../../expr/vector.js'
 import type { Kind } from '../../types/field-type.js'
-import { comparatorOf, hashKeyOf } from '../../types/order.js'
-import type { Comparator } from '../../types/order.js'
+import { comparatorOf, hashKeyOf, type Comparator } from '../../types/order.js'
 import { perKind } from './kinds.js'
 
 // An operator is the set of outcomes for which it is true.

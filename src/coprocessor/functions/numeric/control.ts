@@ -1,15 +1,19 @@
 // IF, CASE, IFNULL and COALESCE. An operand is evaluated only for the rows that reach it, so a branch not taken neither fails nor warns.
-import { repeating, vectorized } from '../../expr/signature.js'
-import type { Call, Evaluate, Family, Operand, Signature } from '../../expr/signature.js'
-import { newNumberVector, newSelection, newVector } from '../../expr/vector.js'
-import type { Selection, Vector } from '../../expr/vector.js'
+import {
+  repeating,
+  vectorized,
+  type Call,
+  type Evaluate,
+  type Family,
+  type Operand,
+  type Signature,
+} from '../../expr/signature.js'
+import { newNumberVector, newSelection, newVector, type Selection, type Vector } from '../../expr/vector.js'
 import { fspOf } from '../../types/calendar.js'
 import { Duration } from '../../types/duration.js'
-import { isUnsigned } from '../../types/field-type.js'
-import type { FieldType, Kind } from '../../types/field-type.js'
+import { isUnsigned, type FieldType, type Kind } from '../../types/field-type.js'
 import type { Time } from '../../types/time.js'
-import { wrapInt } from '../../types/values.js'
-import type { Int } from '../../types/values.js'
+import { wrapInt, type Int } from '../../types/values.js'
 import { perKind } from './kinds.js'
 
 /** Gives the value of a branch the properties of the result type. */

@@ -30,7 +30,8 @@ const ldexp = (x: number, exponent: number): number =>
 /** a * b + c, with the rounding errors of both operations added back. */
 function fusedMultiplyAdd(a: number, b: number, c: number): number {
   const highPart = (x: number): number => 134217729 * x - (134217729 * x - x)
-  const [aHigh, bHigh] = [highPart(a), highPart(b)]
+  const aHigh = highPart(a)
+  const bHigh = highPart(b)
   const product = a * b
   const productError = aHigh * bHigh - product + aHigh * (b - bHigh) + (a - aHigh) * bHigh + (a - aHigh) * (b - bHigh)
   const sum = product + c

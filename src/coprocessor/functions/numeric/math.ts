@@ -1,14 +1,11 @@
-import { nullable, strict } from '../../expr/signature.js'
-import type { Family, Signature } from '../../expr/signature.js'
+import { nullable, strict, type Family, type Signature } from '../../expr/signature.js'
 import type { Context } from '../../types/context.js'
 import { outOfRange, trimSpace } from '../../types/convert.js'
-import { Decimal } from '../../types/decimal.js'
-import type { Rounding } from '../../types/decimal.js'
+import { Decimal, type Rounding } from '../../types/decimal.js'
 import { SqlError } from '../../types/errors.js'
 import { isUnsigned } from '../../types/field-type.js'
 import { formatReal, formatRealInMessage, roundToEven } from '../../types/real.js'
-import { int64Max, int64Min, uint64Max, wrapInt } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { int64Max, int64Min, uint64Max, wrapInt, type Bytes, type Int } from '../../types/values.js'
 import { acos, asin, atan, atan2, cos, exp, log, log10, log2, pow, sin, tan } from './elementary.js'
 
 const ofReal = (compute: (value: number) => number | null): Signature => strict(['real'], 'real', () => compute)

@@ -1,14 +1,12 @@
 // Letter case, and conversion between a character set's own bytes and the UTF-8 in which TiDB holds all text.
-import { strict } from '../../expr/signature.js'
-import type { Family, Signature } from '../../expr/signature.js'
+import { strict, type Family, type Signature } from '../../expr/signature.js'
 import { lazyTable } from '../../types/character-table.js'
 import type { Context } from '../../types/context.js'
 import { SqlError } from '../../types/errors.js'
 import { decodeGbk, encodeGbk } from '../../types/gbk.js'
 import { lowerCase, upperCase } from '../../types/generated/characters.js'
 import { encodeCodePoint, isValidUtf8, mapCharacters } from '../../types/utf8.js'
-import { arrayOf, isAscii } from '../../types/values.js'
-import type { Bytes } from '../../types/values.js'
+import { arrayOf, isAscii, type Bytes } from '../../types/values.js'
 import { accounted, Pieces } from './result-size.js'
 
 /** Letters whose other case GBK lacks. */

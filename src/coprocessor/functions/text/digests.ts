@@ -1,12 +1,10 @@
 // Hashes, UUIDs and UNCOMPRESSED_LENGTH.
-import { strict } from '../../expr/signature.js'
-import type { Family } from '../../expr/signature.js'
+import { strict, type Family } from '../../expr/signature.js'
 import { hexDigest } from '../../libraries.js'
 import type { Host } from '../../types/context.js'
 import { Decimal } from '../../types/decimal.js'
 import { SqlError } from '../../types/errors.js'
-import { arrayOf, decodeUtf8 } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { arrayOf, decodeUtf8, type Bytes, type Int } from '../../types/values.js'
 
 /** A UUID counts units of 100 ns from 1582-10-15. */
 const ticksBefore1970 = 0x01b21dd213814000n
@@ -35,7 +33,9 @@ function uuidDigits(text: Bytes, functionName: string): string {
 
 /** @returns microseconds since the Unix epoch, or undefined for a version that holds no time */
 function uuidMicros(digits: string): bigint | undefined {
-  const [first, second, third] = [digits.slice(0, 8), digits.slice(8, 12), digits.slice(13, 16)]
+  const first = digits.slice(0, 8)
+  const second = digits.slice(8, 12)
+  const third = digits.slice(13, 16)
   switch (digits[12]) {
     case '1':
       return (BigInt(`0x${third}${second}${first}`) - ticksBefore1970) / 10n

@@ -1,9 +1,7 @@
 // Casts to and from JSON.
-import { strict } from '../../expr/signature.js'
-import type { Call, Family } from '../../expr/signature.js'
+import { strict, type Call, type Family } from '../../expr/signature.js'
 import { fspOf } from '../../types/calendar.js'
-import { StatementFlag } from '../../types/context.js'
-import type { Context } from '../../types/context.js'
+import { StatementFlag, type Context } from '../../types/context.js'
 import {
   incorrectValue,
   realToInt,
@@ -27,13 +25,12 @@ import {
   jsonString,
   jsonTime,
   JsonType,
+  type Json,
 } from '../../types/json.js'
-import type { Json } from '../../types/json.js'
 import { dateRules, reject } from '../../types/time-check.js'
 import { parseTime } from '../../types/time-parse.js'
 import { Time } from '../../types/time.js'
-import { int64Max, wrapInt } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { int64Max, wrapInt, type Bytes, type Int } from '../../types/values.js'
 import { durationToTime, stringToDuration } from '../time/casts.js'
 import { volatile } from '../time/now.js'
 import { accounted, reserve } from './result-size.js'
@@ -97,7 +94,9 @@ function toTime(call: Call): (json: Json) => Time | null {
   const type =
     call.type.type === MysqlType.date || call.type.type === MysqlType.timestamp ? call.type.type : MysqlType.datetime
   const typeName = type === MysqlType.date ? 'date' : type === MysqlType.timestamp ? 'timestamp' : 'datetime'
-  const [fsp, rules, fromDuration] = [fspOf(call.type.decimals), dateRules(context), durationToTime(call)]
+  const fsp = fspOf(call.type.decimals)
+  const rules = dateRules(context)
+  const fromDuration = durationToTime(call)
   return json => {
     if (json.type === JsonType.duration) return fromDuration(json.duration)
     const time = isTime(json)
@@ -111,7 +110,8 @@ function toTime(call: Call): (json: Json) => Time | null {
 }
 
 function toDuration(call: Call): (json: Json) => Duration | null {
-  const [fsp, fromString] = [fspOf(call.type.decimals), stringToDuration(call)]
+  const fsp = fspOf(call.type.decimals)
+  const fromString = stringToDuration(call)
   return json => {
     if (isTime(json)) return clockOf(json.time(fsp))
     if (json.type === JsonType.duration) return new Duration(json.duration.nanos, fsp)

@@ -1,9 +1,7 @@
 // Building a JSON document from others.
-import { jsonArray, jsonObject, JsonType } from '../../types/json.js'
-import type { Json } from '../../types/json.js'
+import { jsonArray, jsonObject, JsonType, type Json } from '../../types/json.js'
 import type { Bytes } from '../../types/values.js'
-import { fromStart, select } from './json-path.js'
-import type { Leg } from './json-path.js'
+import { fromStart, select, type Leg } from './json-path.js'
 
 export const asElements = (json: Json): Json[] => (json.isArray ? json.children() : [json])
 

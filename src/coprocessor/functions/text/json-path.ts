@@ -144,7 +144,8 @@ function follow(json: Json, leg: Leg, found: Map<number, Json>): void {
     default: {
       // A value that is not an array is treated as a one-element array.
       if (!json.isArray) return add(leg.first === 0 && leg.last >= -1 ? json : undefined)
-      const [first, last] = [fromStart(leg.first, json), Math.min(fromStart(leg.last, json), json.count - 1)]
+      const first = fromStart(leg.first, json)
+      const last = Math.min(fromStart(leg.last, json), json.count - 1)
       for (let index = first; first >= 0 && index <= last; index++) add(json.child(index))
     }
   }

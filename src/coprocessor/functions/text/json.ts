@@ -1,15 +1,12 @@
-import { optional, repeating, strict, variadic } from '../../expr/signature.js'
-import type { Family, Signature } from '../../expr/signature.js'
+import { optional, repeating, strict, variadic, type Family, type Signature } from '../../expr/signature.js'
 import type { Context } from '../../types/context.js'
 import { SqlError } from '../../types/errors.js'
 import { compareJson } from '../../types/json-compare.js'
 import { isValidJson, parseJson, unquoteJson } from '../../types/json-text.js'
-import { checkDepth, jsonArray, jsonNull, jsonObject, jsonTypeName } from '../../types/json.js'
-import type { Json } from '../../types/json.js'
+import { checkDepth, jsonArray, jsonNull, jsonObject, jsonTypeName, type Json } from '../../types/json.js'
 import type { Bytes } from '../../types/values.js'
 import { asElements, insert, mergePatch, mergePreserve, remove, substitute } from './json-edit.js'
-import { parsePath, select } from './json-path.js'
-import type { JsonPath, Leg } from './json-path.js'
+import { parsePath, select, type JsonPath, type Leg } from './json-path.js'
 import { accounted } from './result-size.js'
 
 /** The arguments of one row. */

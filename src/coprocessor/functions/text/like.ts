@@ -1,5 +1,4 @@
-import { strict } from '../../expr/signature.js'
-import type { Family } from '../../expr/signature.js'
+import { strict, type Family } from '../../expr/signature.js'
 import { collationOf } from '../../types/collation.js'
 import type { Host } from '../../types/context.js'
 import { binaryCollation } from '../../types/field-type.js'
@@ -31,7 +30,10 @@ function parse(pattern: Bytes, escape: number, isBytes: boolean): number[] {
 
 /** After a mismatch only the latest `%` takes one more character, so the work is at most the product of the two lengths. */
 function matchItems(text: Bytes, items: readonly number[], { isBytes, keyOf }: Alphabet, host: Host): boolean {
-  let [at, next, retryAt, retryNext] = [0, 0, 0, -1]
+  let at = 0
+  let next = 0
+  let retryAt = 0
+  let retryNext = -1
   for (let steps = 1; at < text.length; steps++) {
     if (steps % 65_536 === 0) host.checkpoint()
     const item = items[next++]
@@ -61,7 +63,9 @@ function matchItems(text: Bytes, items: readonly number[], { isBytes, keyOf }: A
 
 /** Builds a matcher for a pattern of exact pieces with `%` between them. */
 function matchPieces(pieces: readonly Bytes[]): (text: Bytes) => boolean {
-  const [first, last, middle] = [pieces[0]!, pieces.at(-1)!, pieces.slice(1, -1)]
+  const first = pieces[0]!
+  const last = pieces.at(-1)!
+  const middle = pieces.slice(1, -1)
   if (pieces.length === 1) return text => text === first
   return text => {
     if (!text.startsWith(first) || !text.endsWith(last)) return false

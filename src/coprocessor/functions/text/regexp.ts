@@ -1,15 +1,13 @@
 // Regular expressions in RE2's syntax, which TiDB also uses. One search takes time linear in the text.
 import type { Matcher, RE2JS } from 're2js'
-import { optional, variadic } from '../../expr/signature.js'
-import type { Call, Family, Signature } from '../../expr/signature.js'
+import { optional, variadic, type Call, type Family, type Signature } from '../../expr/signature.js'
 import { loadRe2 } from '../../libraries.js'
 import { collationOf } from '../../types/collation.js'
 import type { Context, Host } from '../../types/context.js'
 import { SqlError } from '../../types/errors.js'
 import type { Kind } from '../../types/field-type.js'
 import { characterCount, isValidUtf8, skipCharacters } from '../../types/utf8.js'
-import { arrayOf, decodeUtf8, wrapInt } from '../../types/values.js'
-import type { Bytes, Int, Values } from '../../types/values.js'
+import { arrayOf, decodeUtf8, wrapInt, type Bytes, type Int, type Values } from '../../types/values.js'
 import { Pieces } from './result-size.js'
 
 /** The size limit of a regular expression, because compiling one cannot be cancelled. */

@@ -1,13 +1,19 @@
 // Functions of strings. A signature that ends in UTF8 counts characters, and its counterpart counts bytes.
-import { repeating, strict, variadic } from '../../expr/signature.js'
-import type { Call, Evaluate, Family, Signature } from '../../expr/signature.js'
+import {
+  repeating,
+  strict,
+  variadic,
+  type Call,
+  type Evaluate,
+  type Family,
+  type Signature,
+} from '../../expr/signature.js'
 import { newSelection, newVector, setValue, valueAt } from '../../expr/vector.js'
 import { collationOf, trimPadding } from '../../types/collation.js'
 import type { Context } from '../../types/context.js'
 import type { Kind } from '../../types/field-type.js'
 import { characterCount, skipCharacters, wellFormed, widthAt } from '../../types/utf8.js'
-import { arrayOf, int64Max, isAscii, wrapInt } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { arrayOf, int64Max, isAscii, wrapInt, type Bytes, type Int } from '../../types/values.js'
 import { accounted, Pieces, reserve } from './result-size.js'
 
 /** TiDB reads a position or a count as signed, whatever its type. */

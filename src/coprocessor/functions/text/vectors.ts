@@ -1,6 +1,5 @@
 // Functions of VECTOR values. Distances are summed in single precision, as in TiDB.
-import { strict } from '../../expr/signature.js'
-import type { Family, Signature } from '../../expr/signature.js'
+import { strict, type Family, type Signature } from '../../expr/signature.js'
 import { SqlError } from '../../types/errors.js'
 import { fitString } from '../../types/fit.js'
 import { formatReal } from '../../types/real.js'

@@ -1,20 +1,17 @@
 // Casts to and from dates and times, except those with JSON.
-import { strict } from '../../expr/signature.js'
-import type { Call, Family, Operand } from '../../expr/signature.js'
+import { strict, type Call, type Family, type Operand } from '../../expr/signature.js'
 import { fspOf } from '../../types/calendar.js'
 import type { Warning } from '../../types/context.js'
 import { clockOf, durationFromInteger, parseDuration } from '../../types/duration-parse.js'
 import { Duration } from '../../types/duration.js'
-import { MysqlType, isUnsigned } from '../../types/field-type.js'
-import type { FieldType } from '../../types/field-type.js'
+import { MysqlType, isUnsigned, type FieldType } from '../../types/field-type.js'
 import { fitDecimal, fitString } from '../../types/fit.js'
 import { formatReal } from '../../types/real.js'
 import { checkTime, dateRules, reject, roundTime, wrongValue } from '../../types/time-check.js'
 import { parseTime, timeFromInteger, timeFromNumberText } from '../../types/time-parse.js'
 import { zoneOf } from '../../types/time-zone.js'
 import { Time } from '../../types/time.js'
-import { decodeUtf8, wrapInt } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { decodeUtf8, wrapInt, type Bytes, type Int } from '../../types/values.js'
 import { onToday, volatile } from './now.js'
 
 type Target = Pick<Call, 'context' | 'type'>
@@ -50,7 +47,8 @@ function numberTextToTime(target: Target): (text: string) => Time | null {
 }
 
 function intToTime(call: Call): (value: Int) => Time | null {
-  const [type, rules] = [timeTypeOf(call.type), dateRules(call.context)]
+  const type = timeTypeOf(call.type)
+  const rules = dateRules(call.context)
   if (call.args[0]!.type.type === MysqlType.year) {
     return year =>
       year === 0 ? Time.zero(MysqlType.date) : new Time(Number(year) & 0x3fff, 0, 0, 0, 0, 0, 0, MysqlType.datetime, 0)
@@ -65,7 +63,8 @@ function intToTime(call: Call): (value: Int) => Time | null {
 }
 
 function timeToTime(target: Target): (time: Time) => Time | null {
-  const [type, rules] = [timeTypeOf(target.type), dateRules(target.context)]
+  const type = timeTypeOf(target.type)
+  const rules = dateRules(target.context)
   return time => {
     const converted = time.type === type ? time : time.withType(type)
     const problem = converted === time ? undefined : checkTime(converted, rules)
@@ -75,7 +74,8 @@ function timeToTime(target: Target): (time: Time) => Time | null {
 
 /** Casts a TIME to a time on today's date. As in TiDB, a DATE keeps the time of day, although it does not display it. */
 export function durationToTime({ context, type }: Target): (duration: Duration) => Time | null {
-  const [rules, today] = [dateRules(context), onToday(context)]
+  const rules = dateRules(context)
+  const today = onToday(context)
   return duration => {
     const time = today(duration, 6).withType(timeTypeOf(type))
     const problem = checkTime(time, rules)

@@ -1,14 +1,12 @@
 // Functions that make a date, a time or a period from numbers or from the clock.
-import { strict } from '../../expr/signature.js'
-import type { Family } from '../../expr/signature.js'
+import { strict, type Family } from '../../expr/signature.js'
 import { fspOf, padded } from '../../types/calendar.js'
 import { parseDuration } from '../../types/duration-parse.js'
 import { SqlError } from '../../types/errors.js'
 import { formatRealInMessage } from '../../types/real.js'
 import { dateRules } from '../../types/time-check.js'
 import { fullYear } from '../../types/time-parse.js'
-import { wrapInt } from '../../types/values.js'
-import type { Int } from '../../types/values.js'
+import { wrapInt, type Int } from '../../types/values.js'
 import { dateOfDayNumber, dayNumber } from './day-count.js'
 import { sessionClock, volatile } from './now.js'
 

@@ -1,6 +1,5 @@
 // MySQL's numbering of days and weeks.
-import { dateOfEpochDay, epochDay } from '../../types/calendar.js'
-import type { CalendarDate } from '../../types/calendar.js'
+import { dateOfEpochDay, epochDay, type CalendarDate } from '../../types/calendar.js'
 import { MysqlType } from '../../types/field-type.js'
 import { Time } from '../../types/time.js'
 

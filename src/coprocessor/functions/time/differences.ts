@@ -1,12 +1,10 @@
 // DATEDIFF and TIMESTAMPDIFF. They compare calendar fields, whatever the time zone.
-import { strict } from '../../expr/signature.js'
-import type { Family } from '../../expr/signature.js'
+import { strict, type Family } from '../../expr/signature.js'
 import { secondsPerDay } from '../../types/calendar.js'
 import type { Context } from '../../types/context.js'
 import { reject, wrongValue } from '../../types/time-check.js'
 import type { Time } from '../../types/time.js'
-import { toInt } from '../../types/values.js'
-import type { Int } from '../../types/values.js'
+import { toInt, type Int } from '../../types/values.js'
 import { dayNumber } from './day-count.js'
 
 /** Reports each date that lacks a month or a day. */
@@ -41,7 +39,8 @@ function wholeMonths(earlier: Time, later: Time): number {
 function unitsBetween(unit: string, start: Time, end: Time): Int {
   const seconds = (dayNumber(end) - dayNumber(start)) * secondsPerDay + end.secondOfDay - start.secondOfDay
   const micros = BigInt(seconds) * 1_000_000n + BigInt(end.micro - start.micro)
-  const [months, unitMicros] = [monthsPerUnit.get(unit), microsPerUnit.get(unit)]
+  const months = monthsPerUnit.get(unit)
+  const unitMicros = microsPerUnit.get(unit)
   if (months === undefined) return unitMicros === undefined ? 0 : toInt(micros / unitMicros)
   return micros < 0n ? 0 - Math.trunc(wholeMonths(end, start) / months) : Math.trunc(wholeMonths(start, end) / months)
 }

@@ -1,12 +1,10 @@
 // DATE_FORMAT.
-import { strict } from '../../expr/signature.js'
-import type { Family } from '../../expr/signature.js'
+import { strict, type Family } from '../../expr/signature.js'
 import { padded } from '../../types/calendar.js'
 import type { Host } from '../../types/context.js'
 import { reject, wrongValue } from '../../types/time-check.js'
 import type { Time } from '../../types/time.js'
-import { decodeUtf8, encodeUtf8 } from '../../types/values.js'
-import type { Bytes } from '../../types/values.js'
+import { decodeUtf8, encodeUtf8, type Bytes } from '../../types/values.js'
 import { dayOfYear, weekOf, weekday } from './day-count.js'
 
 export const monthNames = [

@@ -7,8 +7,7 @@ import type { FieldType, Kind } from '../../types/field-type.js'
 import { formatReal } from '../../types/real.js'
 import { truncatedValue, wrongValue } from '../../types/time-check.js'
 import { exceedsInt64 } from '../../types/time-parse.js'
-import { int64Max, int64Min } from '../../types/values.js'
-import type { Bytes, Int } from '../../types/values.js'
+import { int64Max, int64Min, type Bytes, type Int } from '../../types/values.js'
 
 /** The length of one unit of an interval field, such as one year or one hour. */
 interface Step {
@@ -26,7 +25,8 @@ export interface Unit {
 const inMonths = (months: bigint): Step => ({ months, micros: 0n })
 const inMicros = (micros: bigint): Step => ({ months: 0n, micros })
 const microsPerDay = 86_400_000_000n
-const [microsecond, second] = [inMicros(1n), inMicros(1_000_000n)]
+const microsecond = inMicros(1n)
+const second = inMicros(1_000_000n)
 const fields: Readonly<Record<string, Step>> = {
   YEAR: inMonths(12n),
   MONTH: inMonths(1n),

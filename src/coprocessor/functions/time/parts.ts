@@ -1,6 +1,5 @@
 // Functions that take a date or a time apart.
-import { nullable, strict, vectorized } from '../../expr/signature.js'
-import type { Family, Signature } from '../../expr/signature.js'
+import { nullable, strict, vectorized, type Family, type Signature } from '../../expr/signature.js'
 import type { Context } from '../../types/context.js'
 import type { Duration } from '../../types/duration.js'
 import { dateRules, reject, wrongValue } from '../../types/time-check.js'

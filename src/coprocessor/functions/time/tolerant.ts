@@ -1,6 +1,5 @@
 import type { Evaluate, Operand } from '../../expr/signature.js'
-import { newVector, setValue, valueAt } from '../../expr/vector.js'
-import type { Batch, Selection } from '../../expr/vector.js'
+import { newVector, setValue, valueAt, type Batch, type Selection } from '../../expr/vector.js'
 import type { Context } from '../../types/context.js'
 import { SqlError } from '../../types/errors.js'
 

@@ -1,10 +1,8 @@
 // FROM_UNIXTIME and UNIX_TIMESTAMP, in the session's time zone.
-import { strict, vectorized } from '../../expr/signature.js'
-import type { Call, Family } from '../../expr/signature.js'
+import { strict, vectorized, type Call, type Family } from '../../expr/signature.js'
 import { Decimal } from '../../types/decimal.js'
 import { MysqlType } from '../../types/field-type.js'
-import { zoneOf } from '../../types/time-zone.js'
-import type { TimeZone } from '../../types/time-zone.js'
+import { zoneOf, type TimeZone } from '../../types/time-zone.js'
 import { Time } from '../../types/time.js'
 import { formatTime } from './format.js'
 import { tolerant } from './tolerant.js'
@@ -17,7 +15,8 @@ const gapSecondsMax = 4 * 3600
 const digitsOf = ({ type: { decimals } }: Call): number => (decimals < 0 || decimals > 6 ? 6 : decimals)
 
 function fromUnixTime(call: Call): (seconds: Decimal) => Time | null {
-  const [zone, fsp] = [zoneOf(call.context.session), digitsOf(call)]
+  const zone = zoneOf(call.context.session)
+  const fsp = digitsOf(call)
   return seconds => {
     if (seconds.isNegative || seconds.toBigInt('down') > instantMax) return null
     const micros = seconds.round(fsp).round(6).unscaled
@@ -29,7 +28,8 @@ function fromUnixTime(call: Call): (seconds: Decimal) => Time | null {
 /** @returns the instant of the change that skipped `time`, or 0 */
 function changeAround(time: Time, zone: TimeZone): number {
   const near = zone.instantOf(time.seconds)
-  let [before, after] = [near - gapSecondsMax - 1, near + gapSecondsMax]
+  let before = near - gapSecondsMax - 1
+  let after = near + gapSecondsMax
   const offset = zone.offsetAt(before)
   if (zone.offsetAt(after) === offset) return 0
   while (after - before > 1) {
@@ -65,7 +65,8 @@ export const unixTime: Family = {
   }),
   // As in TiDB, this form gives 0 for a skipped time.
   UnixTimestampDec: vectorized(['time'], 'decimal', call => {
-    const [zone, digits] = [zoneOf(call.context.session), digitsOf(call)]
+    const zone = zoneOf(call.context.session)
+    const digits = digitsOf(call)
     return tolerant(call.context, call.args[0], time => {
       const instant = zone.shows(time) ? zone.instantOf(time.seconds) : 0
       return isInRange(instant)

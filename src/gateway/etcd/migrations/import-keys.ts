@@ -4,11 +4,9 @@
  */
 import { copyBytes } from '../../../common/encoding/bytes.js'
 import { readU64 } from '../../../common/keys/ts-codec.js'
-import { etcdLimits, sizeOf } from '../../../pd/api.js'
-import type { ImportedKey, PdClient } from '../../../pd/api.js'
+import { etcdLimits, sizeOf, type ImportedKey, type PdClient } from '../../../pd/api.js'
 import { metadataKeyspace } from '../../pd/metadata-store.js'
-import { revisionBytes } from '../store-copies.js'
-import type { CopyPorts } from '../store-copies.js'
+import { revisionBytes, type CopyPorts } from '../store-copies.js'
 
 const chunkBytes = 512 << 10
 /**

@@ -129,7 +129,8 @@ function readOp(reader: ByteReader): RequestOp {
   const key = reader.bytes()
   if (kind === 'delete') return { requestDeleteRange: { key, rangeEnd: reader.bytes(), prevKv: flag(reader) } }
   if (kind === 'put') {
-    const [value, lease] = [reader.bytes(), signed(reader)]
+    const value = reader.bytes()
+    const lease = signed(reader)
     return {
       requestPut: { key, value, lease, prevKv: flag(reader), ignoreValue: flag(reader), ignoreLease: flag(reader) },
     }

@@ -1,25 +1,25 @@
 import { unreachable } from '../../../common/assert.js'
 import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
-import { err, ok } from '../../../common/result.js'
-import type { Result } from '../../../common/result.js'
+import { err, ok, type Result } from '../../../common/result.js'
 import { afterAllKeys, keyText } from '../key-text.js'
 import { KeyHistory, sizeOf, spanOf } from './key-history.js'
 import { holds, readRange } from './queries.js'
-import { etcdFailures, etcdLimits } from './types.js'
-import type {
-  DeleteRequest,
-  DeleteResponse,
-  EtcdCommand,
-  EtcdFailure,
-  EtcdOutcome,
-  ImportedKey,
-  KeyRange,
-  PutRequest,
-  PutResponse,
-  RequestOp,
-  ResponseOp,
-  TxnRequest,
-  TxnResponse,
+import {
+  etcdFailures,
+  etcdLimits,
+  type DeleteRequest,
+  type DeleteResponse,
+  type EtcdCommand,
+  type EtcdFailure,
+  type EtcdOutcome,
+  type ImportedKey,
+  type KeyRange,
+  type PutRequest,
+  type PutResponse,
+  type RequestOp,
+  type ResponseOp,
+  type TxnRequest,
+  type TxnResponse,
 } from './types.js'
 
 export type EtcdResult = Result<EtcdOutcome, EtcdFailure>

@@ -1,8 +1,7 @@
 import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import { emptyBytes } from '../../../common/encoding/bytes.js'
 import { afterAllKeys, keyText } from '../key-text.js'
-import { etcdLimits } from './types.js'
-import type { KeyRange, KeyValue } from './types.js'
+import { etcdLimits, type KeyRange, type KeyValue } from './types.js'
 
 /** A version of a key, which is also the event that wrote it. */
 export interface Version {
@@ -20,7 +19,8 @@ export interface Span {
 }
 
 export function spanOf({ key, rangeEnd }: KeyRange): Span {
-  const [start, end] = [keyText(key), keyText(rangeEnd)]
+  const start = keyText(key)
+  const end = keyText(rangeEnd)
   return { start, end: end === '' ? `${start}\0` : end === '\0' ? afterAllKeys : end }
 }
 
@@ -34,7 +34,8 @@ export const eventSize = ({ kv, previous }: Version): number =>
 
 /** The first index in [0, length) at which `isBefore` is false. */
 function partition(length: number, isBefore: (index: number) => boolean): number {
-  let [low, high] = [0, length]
+  let low = 0
+  let high = length
   while (low < high) {
     const middle = (low + high) >>> 1
     if (isBefore(middle)) low = middle + 1
@@ -155,7 +156,8 @@ export class KeyHistory {
   /** Compacts a history that is over its limit down to three quarters of it. The latest revision stays, however large. */
   trim(): void {
     if (this.#historyBytes <= etcdLimits.historyBytesMax) return
-    let [excess, last] = [this.#historyBytes - (etcdLimits.historyBytesMax * 3) / 4, 0n]
+    let excess = this.#historyBytes - (etcdLimits.historyBytesMax * 3) / 4
+    let last = 0n
     for (const version of this.#events) {
       if (excess <= 0 || version.kv.modRevision === this.#revision) break
       excess -= eventSize(version)
@@ -189,11 +191,14 @@ export class KeyHistory {
 
   /** @throws StorageError('corruption') */
   read(reader: ByteReader): void {
-    const [revision, compactRevision] = [reader.u64(), reader.u64()]
+    const revision = reader.u64()
+    const compactRevision = reader.u64()
     const readVersion = (key: Uint8Array): KeyValue => {
-      const [modRevision, version] = [reader.u64(), BigInt(reader.uint())]
+      const modRevision = reader.u64()
+      const version = BigInt(reader.uint())
       if (version === 0n) return { key, value: emptyBytes, createRevision: 0n, modRevision, version, lease: 0n }
-      const [createRevision, lease] = [reader.u64(), BigInt.asIntN(64, reader.u64())]
+      const createRevision = reader.u64()
+      const lease = BigInt.asIntN(64, reader.u64())
       return { key, value: reader.bytes(), createRevision, modRevision, version, lease }
     }
     const keys: Uint8Array[] = []

@@ -1,8 +1,15 @@
 import { compareBytes, emptyBytes } from '../../../common/encoding/bytes.js'
-import { spanOf } from './key-history.js'
-import type { KeyHistory } from './key-history.js'
-import { CompareResult, CompareTarget, SortOrder, SortTarget } from './types.js'
-import type { Compare, KeyValue, RangeRequest, RangeResponse } from './types.js'
+import { spanOf, type KeyHistory } from './key-history.js'
+import {
+  CompareResult,
+  CompareTarget,
+  SortOrder,
+  SortTarget,
+  type Compare,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+} from './types.js'
 
 type Fields = Omit<KeyValue, 'key'>
 type Order = (left: Fields, right: Fields) => number
@@ -12,7 +19,9 @@ const byNumber =
   (left, right) =>
     left[field] < right[field] ? -1 : left[field] > right[field] ? 1 : 0
 const byValue: Order = (left, right) => compareBytes(left.value, right.value)
-const [byVersion, byCreate, byMod] = [byNumber('version'), byNumber('createRevision'), byNumber('modRevision')]
+const byVersion = byNumber('version')
+const byCreate = byNumber('createRevision')
+const byMod = byNumber('modRevision')
 
 const sortOrders: Readonly<Record<number, Order>> = {
   [SortTarget.version]: byVersion,
@@ -51,7 +60,8 @@ const isWithin = (value: bigint, min: bigint, max: bigint): boolean =>
 export function readRange(history: KeyHistory, request: RangeRequest): RangeResponse {
   const { revision, sortOrder, sortTarget, limit } = request
   const all = history.range(spanOf(request), revision > 0n ? revision : history.revision)
-  const [header, count] = [{ revision: history.revision }, BigInt(all.length)]
+  const header = { revision: history.revision }
+  const count = BigInt(all.length)
   if (request.countOnly) return { header, kvs: [], more: false, count }
   const kvs = all.filter(
     kv =>

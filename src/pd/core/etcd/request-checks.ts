@@ -1,8 +1,19 @@
 import { afterAllKeys, keyText } from '../key-text.js'
-import { isInSpan, spanOf } from './key-history.js'
-import type { Span } from './key-history.js'
-import { CompareResult, CompareTarget, etcdFailures, etcdLimits, SortOrder, SortTarget } from './types.js'
-import type { Compare, EtcdFailure, KeyRange, PutRequest, RequestOp, TxnRequest } from './types.js'
+import { isInSpan, spanOf, type Span } from './key-history.js'
+import {
+  CompareResult,
+  CompareTarget,
+  etcdFailures,
+  etcdLimits,
+  SortOrder,
+  SortTarget,
+  type Compare,
+  type EtcdFailure,
+  type KeyRange,
+  type PutRequest,
+  type RequestOp,
+  type TxnRequest,
+} from './types.js'
 
 const isOneOf = (values: Readonly<Record<string, number>>, value: number): boolean =>
   Object.values(values).includes(value)

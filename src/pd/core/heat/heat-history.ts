@@ -66,7 +66,8 @@ export class HeatHistory {
   /** The next column for a member that has everything up to `untilMs`: first the minutes whose steps have expired, then steps. */
   after(untilMs: number): HeatColumn | undefined {
     const isNew = ({ period }: HeatColumn): boolean => period.atMs >= untilMs
-    const [minute, step] = [this.#minutes.find(isNew), this.#steps.find(isNew)]
+    const minute = this.#minutes.find(isNew)
+    const step = this.#steps.find(isNew)
     if (minute === undefined || step === undefined) return minute ?? step
     const { atMs, coveredMs } = minute.period
     const steps = this.#steps.filter(({ period }) => floorTo(period.atMs, minuteMs) === atMs)

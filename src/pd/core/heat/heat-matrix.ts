@@ -1,9 +1,7 @@
-import { measures } from '../../../common/cluster/traffic.js'
-import type { Measure } from '../../../common/cluster/traffic.js'
+import { measures, type Measure } from '../../../common/cluster/traffic.js'
 import type { RegionTree } from '../regions/region-tree.js'
 import type { HeatColumn } from './heat-column.js'
-import { coveredMsOf, floorTo, minuteMs, stepMs, stepsKeptMs } from './heat-history.js'
-import type { HeatHistory } from './heat-history.js'
+import { coveredMsOf, floorTo, minuteMs, stepMs, stepsKeptMs, type HeatHistory } from './heat-history.js'
 
 export interface HeatWindow {
   readonly measure: Measure

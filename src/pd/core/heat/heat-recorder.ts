@@ -1,13 +1,10 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { rowLength, sampledRowsMin, sampleRows } from '../../../common/cluster/traffic.js'
-import type { Counts, Traffic } from '../../../common/cluster/traffic.js'
+import { rowLength, sampledRowsMin, sampleRows, type Counts, type Traffic } from '../../../common/cluster/traffic.js'
 import { afterAllKeys } from '../key-text.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import type { RegionTree } from '../regions/region-tree.js'
-import { HeatColumn } from './heat-column.js'
-import type { HeatSpan } from './heat-column.js'
-import { floorTo, spansMax, stepMs } from './heat-history.js'
-import type { HeatHistory } from './heat-history.js'
+import { HeatColumn, type HeatSpan } from './heat-column.js'
+import { floorTo, spansMax, stepMs, type HeatHistory } from './heat-history.js'
 
 /** A step stays open this long for the heartbeats that cover its end, which come every 5 s. Later traffic is added to the next step. */
 const graceMs = 6_000

@@ -1,6 +1,5 @@
 import { peerId } from '../../../common/ids.js'
-import { isJoint } from '../../../common/cluster/region.js'
-import type { Epoch, PeerRef } from '../../../common/cluster/region.js'
+import { isJoint, type Epoch, type PeerRef } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
 import type { RegionRecord } from '../regions/region-record.js'
 

@@ -1,8 +1,7 @@
 import type { RegionId } from '../../../common/ids.js'
 import { sameEpoch } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
-import { isBegun, isDone, isSamePlan } from './operator-steps.js'
-import type { OperatorPlan } from './operator-steps.js'
+import { isBegun, isDone, isSamePlan, type OperatorPlan } from './operator-steps.js'
 import type { RegionRecord } from '../regions/region-record.js'
 
 export interface OperatorConfig {

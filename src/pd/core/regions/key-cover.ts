@@ -58,7 +58,8 @@ export class KeyCover {
   }
 
   #touching(start: string, end: string): [first: number, behind: number] {
-    let [first, behind] = [0, this.#ranges.length]
+    let first = 0
+    let behind = this.#ranges.length
     while (first < behind) {
       const middle = (first + behind) >>> 1
       if (this.#ranges[middle]![1] < start) first = middle + 1

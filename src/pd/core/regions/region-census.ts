@@ -140,7 +140,8 @@ export class RegionCensus {
 
   /** @param verdict  undefined if the region no longer exists */
   update(id: RegionId, verdict: RegionVerdict | undefined): void {
-    const [before, tally] = [this.#tallies.get(id), verdict && this.#tallyOf(id, verdict)]
+    const before = this.#tallies.get(id)
+    const tally = verdict && this.#tallyOf(id, verdict)
     if (tally === before) return
     if (before !== undefined) this.#add(before, -1)
     if (tally === undefined) this.#tallies.delete(id)

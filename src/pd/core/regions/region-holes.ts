@@ -1,5 +1,4 @@
-import { SpanIndex } from '../../../common/cluster/span-index.js'
-import type { KeySpan } from '../../../common/cluster/span-index.js'
+import { SpanIndex, type KeySpan } from '../../../common/cluster/span-index.js'
 
 interface Versioned extends KeySpan {
   readonly version: number

@@ -1,8 +1,7 @@
 /** Region label rules: labels on key ranges. Each rule is a JSON value in the etcd store. */
 import * as v from 'valibot'
 import { utf8 } from '../../../common/encoding/bytes.js'
-import { parseJsonAs } from '../../../common/encoding/json-shape.js'
-import type { JsonOf } from '../../../common/encoding/json-shape.js'
+import { parseJsonAs, type JsonOf } from '../../../common/encoding/json-shape.js'
 import type { KeyHistory } from '../etcd/key-history.js'
 import type { KeyValue } from '../etcd/types.js'
 import { afterAllKeys, keyText } from '../key-text.js'
@@ -71,7 +70,8 @@ class LabelValues {
   }
 
   #segmentOf(key: string): number {
-    let [low, high] = [0, this.#borders.length - 1]
+    let low = 0
+    let high = this.#borders.length - 1
     while (low < high) {
       const middle = (low + high + 1) >>> 1
       if (this.#borders[middle]! <= key) low = middle
@@ -134,10 +134,12 @@ export class RegionLabels {
   }
 
   get #current(): View {
-    const [history, nowMs] = [this.#history(), this.#wallMs()]
+    const history = this.#history()
+    const nowMs = this.#wallMs()
     if (history.revision !== this.#revision) {
       this.#revision = history.revision
-      const [known, kvs] = [this.#stored, history.range(span)]
+      const known = this.#stored
+      const kvs = history.range(span)
       if (kvs.length !== known.size || kvs.some(kv => !known.has(kv))) {
         this.#stored = new Map(kvs.map(kv => [kv, known.has(kv) ? known.get(kv) : ruleOf(kv)]))
         this.#view = undefined

@@ -1,5 +1,4 @@
-import { labelOf, placeOf } from '../../../meta/labels.js'
-import type { Labels } from '../../../meta/labels.js'
+import { labelOf, placeOf, type Labels } from '../../../meta/labels.js'
 import type { LabelConstraint, PlacementRule } from './rule.js'
 
 /** A store with such a label is reserved for rules that name it. As in TiKV's PD, these are `$…`, `engine` and `exclusive`. */

@@ -145,7 +145,8 @@ export class Copysets {
 
   /** The copysets that any of the stores is a member of, and those that admit all of them. */
   #joined(stores: readonly StoreId[]): Masks {
-    let [own, open] = [0n, everywhere]
+    let own = 0n
+    let open = everywhere
     for (const store of stores) {
       const masks = this.#of(store)
       own |= masks.own

@@ -2,13 +2,11 @@ import type { PeerId, StoreId } from '../../../common/ids.js'
 import { sharedLevels } from '../../../meta/labels.js'
 import { areRivals } from '../stores/nodes.js'
 import type { PeerView } from '../peer-view.js'
-import { nodesIn } from '../stores/store-view.js'
-import type { StoreView } from '../stores/store-view.js'
+import { nodesIn, type StoreView } from '../stores/store-view.js'
 import { assign } from './assignment.js'
 import { matches } from './constraints.js'
 import type { KeyRules } from './layout.js'
-import { isVoting } from './rule.js'
-import type { PlacementRule } from './rule.js'
+import { isVoting, type PlacementRule } from './rule.js'
 
 /** The inputs for fitting a region to its rules. Which `peers` count differs between repairs and reports of violations. */
 export interface FitCase {
@@ -125,7 +123,8 @@ function ranksOf({ peers, stores }: FitCase, leaderId: PeerId): ReadonlyMap<Peer
     }),
   )
   const compare = (left: PeerView, right: PeerView): number => {
-    const [one, other] = [grades.get(left)!, grades.get(right)!]
+    const one = grades.get(left)!
+    const other = grades.get(right)!
     const at = one.findIndex((grade, index) => grade !== other[index])
     return at < 0 ? 0 : one[at]! - other[at]!
   }
@@ -144,7 +143,8 @@ interface Seat {
  * location. Each swap reduces the labels that voters share, so the loop terminates.
  */
 function partVoters(seats: readonly Seat[], { rules: { locationLabels }, stores }: FitCase, leaderId: PeerId): void {
-  const [voting, learning] = [seats.filter(seat => isVoting(seat.rule)), seats.filter(seat => !isVoting(seat.rule))]
+  const voting = seats.filter(seat => isVoting(seat.rule))
+  const learning = seats.filter(seat => !isVoting(seat.rule))
   const nearIn = (place: Seat, view: PeerView): number =>
     voting.reduce(
       (sum, seat) =>

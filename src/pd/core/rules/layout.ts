@@ -1,12 +1,10 @@
 import { toHex } from '../../../common/encoding/bytes.js'
 import type { StoreId } from '../../../common/ids.js'
-import { err, ok } from '../../../common/result.js'
-import type { Result } from '../../../common/result.js'
+import { err, ok, type Result } from '../../../common/result.js'
 import { keyBytes } from '../key-text.js'
 import type { StoreView } from '../stores/store-view.js'
 import { Places } from './places.js'
-import { compareRules, holding, isVoting, ruleLimits, ruleName } from './rule.js'
-import type { PlacementRule, RuleGroup } from './rule.js'
+import { compareRules, holding, isVoting, ruleLimits, ruleName, type PlacementRule, type RuleGroup } from './rule.js'
 
 /** The rules for all keys from `start` to the start of the next KeyRules. */
 export interface KeyRules {

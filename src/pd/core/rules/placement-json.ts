@@ -1,13 +1,20 @@
 import { validateBoundary } from '../../../common/keys/boundary.js'
 import { fromHex, toHex, utf8 } from '../../../common/encoding/bytes.js'
 import { isObject, parseJson } from '../../../common/encoding/json.js'
-import { err, ok } from '../../../common/result.js'
-import type { Result } from '../../../common/result.js'
+import { err, ok, type Result } from '../../../common/result.js'
 import { crc32c } from '../../../wire/crc32c.js'
 import { keyBytes, keyText } from '../key-text.js'
 import type { PlacementChange } from './placement-state.js'
-import { compareRules, constraintOps, ruleLimits, ruleName, ruleRoles } from './rule.js'
-import type { LabelConstraint, PlacementRule, RuleGroup } from './rule.js'
+import {
+  compareRules,
+  constraintOps,
+  ruleLimits,
+  ruleName,
+  ruleRoles,
+  type LabelConstraint,
+  type PlacementRule,
+  type RuleGroup,
+} from './rule.js'
 
 /** A rule in the JSON format of TiKV's PD. Keys are engine keys in hex, like region boundaries. */
 export interface RuleJson {

@@ -1,11 +1,19 @@
-import { ByteWriter } from '../../../common/encoding/byte-codec.js'
-import type { ByteReader } from '../../../common/encoding/byte-codec.js'
+import { ByteWriter, type ByteReader } from '../../../common/encoding/byte-codec.js'
 import type { RequestError } from '../../../common/errors.js'
-import { err, ok } from '../../../common/result.js'
-import type { Result } from '../../../common/result.js'
+import { err, ok, type Result } from '../../../common/result.js'
 import { Layout } from './layout.js'
-import { constraintOps, defaultGroup, defaultRule, defaultRuleId, ruleLimits, ruleRoles } from './rule.js'
-import type { LabelConstraint, PlacementRule, ReplicationDefaults, RuleGroup } from './rule.js'
+import {
+  constraintOps,
+  defaultGroup,
+  defaultRule,
+  defaultRuleId,
+  ruleLimits,
+  ruleRoles,
+  type LabelConstraint,
+  type PlacementRule,
+  type ReplicationDefaults,
+  type RuleGroup,
+} from './rule.js'
 
 export type PlacementChange =
   | { readonly kind: 'putRule'; readonly rule: PlacementRule }
@@ -168,15 +176,14 @@ function writeRule(writer: ByteWriter, rule: PlacementRule): void {
 }
 
 function readRule(reader: ByteReader): PlacementRule {
-  const [group, id, index, isOverride, start, end] = [
-    reader.text(),
-    reader.text(),
-    reader.uint(),
-    reader.u8() === 1,
-    reader.text(),
-    reader.text(),
-  ]
-  const [role, count] = [reader.choice(ruleRoles), reader.uint()]
+  const group = reader.text()
+  const id = reader.text()
+  const index = reader.uint()
+  const isOverride = reader.u8() === 1
+  const start = reader.text()
+  const end = reader.text()
+  const role = reader.choice(ruleRoles)
+  const count = reader.uint()
   const constraints = Array.from(
     { length: reader.uint() },
     (): LabelConstraint => ({ key: reader.text(), op: reader.choice(constraintOps), values: readTexts(reader) }),

@@ -1,6 +1,5 @@
 import type { StoreId } from '../../../common/ids.js'
-import { placeOf } from '../../../meta/labels.js'
-import type { Labels } from '../../../meta/labels.js'
+import { placeOf, type Labels } from '../../../meta/labels.js'
 import type { StoreView } from '../stores/store-view.js'
 import { matches } from './constraints.js'
 import type { LabelConstraint } from './rule.js'

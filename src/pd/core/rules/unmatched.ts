@@ -4,16 +4,13 @@
  * and role. Its replicas stay where they are, and new ones go where the key's other rules allow. A learner rule is suspended, because no
  * quorum depends on it.
  */
-import { labelOf } from '../../../meta/labels.js'
-import type { Labels } from '../../../meta/labels.js'
+import { labelOf, type Labels } from '../../../meta/labels.js'
 import { listText } from '../../../common/error-text.js'
 import type { StoreId } from '../../../common/ids.js'
 import type { StoreView } from '../stores/store-view.js'
 import { constraintsText, matches } from './constraints.js'
-import { keyRules } from './layout.js'
-import type { KeyRules } from './layout.js'
-import { isVoting, ruleName } from './rule.js'
-import type { PlacementRule } from './rule.js'
+import { keyRules, type KeyRules } from './layout.js'
+import { isVoting, ruleName, type PlacementRule } from './rule.js'
 
 type Stores = ReadonlyMap<StoreId, StoreView>
 

@@ -1,10 +1,8 @@
 import type { PeerId } from '../../../common/ids.js'
 import type { PeerView } from '../peer-view.js'
 import { constraintsText, isTogether } from './constraints.js'
-import { leaderMismatches, fitRegion, labelsOf, rivalsOf } from './fit.js'
-import type { FitCase } from './fit.js'
-import { isVoting, ruleName } from './rule.js'
-import type { PlacementRule } from './rule.js'
+import { leaderMismatches, fitRegion, labelsOf, rivalsOf, type FitCase } from './fit.js'
+import { isVoting, ruleName, type PlacementRule } from './rule.js'
 
 const storesText = (views: readonly PeerView[]): string => views.map(({ peer }) => peer.storeId).join(' and ')
 const whereText = ({ constraints }: PlacementRule): string =>

@@ -6,15 +6,12 @@ import { weightOf } from '../stores/store-regions.js'
 import { heatGuard, isLoaded } from './balance-hot.js'
 import { stillBusyPercent } from './busy-stores.js'
 import { spaceAfter } from './filters.js'
-import { Leveller } from './leveller.js'
-import type { Measure } from './leveller.js'
+import { Leveller, type Measure } from './leveller.js'
 import { moveReplica, transferLeader } from './moves.js'
 import { Regrouper } from './regroup.js'
 import type { Round, Scheduler } from './round.js'
-import { spreadParts } from './split-spread.js'
-import type { SpreadPolicy } from './split-spread.js'
-import { meanOf } from './store-sums.js'
-import type { StoreSums } from './store-sums.js'
+import { spreadParts, type SpreadPolicy } from './split-spread.js'
+import { meanOf, type StoreSums } from './store-sums.js'
 import type { StoreWeights } from './tuning.js'
 
 /** Balancing starts when two stores differ by more than `beginShare` of the higher score, and continues down to `endShare`. */
@@ -138,7 +135,8 @@ function spaceFactor(round: Round, store: StoreSums, added: number): number {
 }
 
 export function balanceRegion(): Scheduler {
-  const [regrouper, leveller] = [new Regrouper(), sizeLeveller()]
+  const regrouper = new Regrouper()
+  const leveller = sizeLeveller()
   return {
     run(round, decisions) {
       const outside = regrouper.run(round, decisions)

@@ -1,6 +1,5 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { busiestMax, busyPercentMin, requestsOf } from '../../../wire/schedule-messages.js'
-import type { StoreLoad } from '../../../wire/schedule-messages.js'
+import { busiestMax, busyPercentMin, requestsOf, type StoreLoad } from '../../../wire/schedule-messages.js'
 import type { RegionTree } from '../regions/region-tree.js'
 
 /** A report averages over about this long, so one that arrives sooner after a change is ignored. */
@@ -44,7 +43,8 @@ interface Known {
 }
 
 function swingOf(before: StoreLoad, after: StoreLoad): number {
-  const [from, to] = [requestsOf(before), requestsOf(after)]
+  const from = requestsOf(before)
+  const to = requestsOf(after)
   return Math.abs(to - from) / Math.max(swingRequestsMin, from, to)
 }
 

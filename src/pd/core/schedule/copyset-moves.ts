@@ -5,8 +5,7 @@
 import type { StoreId } from '../../../common/ids.js'
 import { leaderRefusal, moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../regions/region-record.js'
-import { voterStoresOf } from '../rules/copysets.js'
-import type { Copysets } from '../rules/copysets.js'
+import { voterStoresOf, type Copysets } from '../rules/copysets.js'
 import { grantRefusal, leaderTargetRefusal, moveDelay, replicaTargetRefusal, unstableRefusal } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -88,7 +87,8 @@ export function swapsInto(
 
 /** The ways in which the other voters can follow `first` into a copyset of its target: the swaps of each, without `first`. */
 export function waysToFollow(round: Round, region: RegionRecord, first: Swap): readonly (readonly Swap[])[] {
-  const [copysets, moved] = [round.copysetsOf(region)!, afterSwaps(region, [first])]
+  const copysets = round.copysetsOf(region)!
+  const moved = afterSwaps(region, [first])
   return copysets
     .of(first.to.storeId)
     .map(copyset => swapsInto(round, moved, copysets, copyset))

@@ -7,11 +7,9 @@ import { conditionTable } from '../../../meta/conditions.js'
 import { peerViewOf } from '../peer-view.js'
 import { leaderRefusal, regionViolations, rulesOf } from '../placement.js'
 import type { RegionRecord } from '../regions/region-record.js'
-import { hasSpaceFor, isLowSpace, spaceText } from '../stores/store-space.js'
-import type { StoreSpace } from '../stores/store-space.js'
+import { hasSpaceFor, isLowSpace, spaceText, type StoreSpace } from '../stores/store-space.js'
 import type { Round } from './round.js'
-import { meanOf } from './store-sums.js'
-import type { StoreSums } from './store-sums.js'
+import { meanOf, type StoreSums } from './store-sums.js'
 
 export function leaderlessRefusal({ cluster }: Round, region: RegionRecord): string | undefined {
   return region.term > 0 && cluster.isLed(region) ? undefined : 'its leader has not reported'

@@ -1,6 +1,5 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { busiestMax, requestsOf } from '../../../wire/schedule-messages.js'
-import type { Flow, RegionFlow, StoreLoad } from '../../../wire/schedule-messages.js'
+import { busiestMax, requestsOf, type Flow, type RegionFlow, type StoreLoad } from '../../../wire/schedule-messages.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import type { RegionTree } from '../regions/region-tree.js'
 import { BusyStores } from './busy-stores.js'
@@ -110,7 +109,8 @@ export class HotRegions {
   }
 
   ledBy(store: StoreId, nowMs: number): LedLoad {
-    const [known, digest] = [this.#loads.get(store), this.#tree.digestOf(store)]
+    const known = this.#loads.get(store)
+    const digest = this.#tree.digestOf(store)
     if (known?.digest === digest && nowMs < known.untilMs) return known
     const replicas = new Map<StoreId, { regionIds: RegionId[]; writtenBytes: number }>()
     const load = { requests: 0, replicas, digest, untilMs: Infinity }

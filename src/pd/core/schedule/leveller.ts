@@ -1,14 +1,11 @@
 import type { StoreId } from '../../../common/ids.js'
 import type { RegionRecord } from '../regions/region-record.js'
-import { asMember, swapsDelay, swapsRefusal, waysToFollow, withinCopyset } from './copyset-moves.js'
-import type { Swap } from './copyset-moves.js'
+import { asMember, swapsDelay, swapsRefusal, waysToFollow, withinCopyset, type Swap } from './copyset-moves.js'
 import type { Decisions } from './decisions.js'
-import { moveLeader } from './moves.js'
-import type { Move } from './moves.js'
+import { moveLeader, type Move } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import { swapPlan } from './scatter-plan.js'
-import { meanOf } from './store-sums.js'
-import type { StoreSums } from './store-sums.js'
+import { meanOf, type StoreSums } from './store-sums.js'
 
 /** A quantity to balance across stores, valid for one round. */
 export interface Measure {
@@ -69,7 +66,8 @@ export class Leveller implements Scheduler {
   run(round: Round, decisions: Decisions): string {
     const measure = this.#measure(round)
     const stores = ascending([...measure.stores], measure)
-    const [lowest, highest] = [stores[0], stores.at(-1)]
+    const lowest = stores[0]
+    const highest = stores.at(-1)
     if (lowest === undefined || highest === undefined) return `no store can take ${measure.name}`
     const span = spanText(measure, highest, lowest)
     if (!this.#isUneven(round, measure, highest, lowest)) return `${measure.name} are within the tolerance: ${span}`
@@ -268,7 +266,8 @@ export class Leveller implements Scheduler {
 
   /** The possible targets: a leader moves to a store that has a replica, a replica to a store that has none. */
   #possible(region: RegionRecord, stores: readonly StoreSums[]): readonly StoreSums[] {
-    const [there, leader] = [region.peers().map(peer => peer.storeId), region.leaderStore]
+    const there = region.peers().map(peer => peer.storeId)
+    const leader = region.leaderStore
     return stores.filter(
       ({ storeId }) => storeId !== leader && there.includes(storeId) === (this.#move.of === 'leader'),
     )

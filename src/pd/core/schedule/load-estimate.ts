@@ -1,10 +1,8 @@
 /** Estimates what each region costs its leader and its replicas, in shares of an event loop. */
 import type { RegionId, StoreId } from '../../../common/ids.js'
-import { busyPercentMin } from '../../../wire/schedule-messages.js'
-import type { Flow } from '../../../wire/schedule-messages.js'
+import { busyPercentMin, type Flow } from '../../../wire/schedule-messages.js'
 import type { RegionTree } from '../regions/region-tree.js'
-import { reportWindowMs } from './busy-stores.js'
-import type { Report } from './busy-stores.js'
+import { reportWindowMs, type Report } from './busy-stores.js'
 
 /**
  * The cost of a write relative to a read: on every replica, and additionally on the leader. Each `bytes` written count as another write.
@@ -72,8 +70,10 @@ function averageWork(
       for (const flow of load.busiest) {
         const region = tree.byId(flow.regionId)
         if (region?.leaderStore !== store) continue
-        const [work, sum] = [workOf(flow), regions.get(flow.regionId) ?? { leader: 0, replica: 0 }]
-        const [leader, replica] = [work.leader / reports.length, work.replica / reports.length]
+        const work = workOf(flow)
+        const sum = regions.get(flow.regionId) ?? { leader: 0, replica: 0 }
+        const leader = work.leader / reports.length
+        const replica = work.replica / reports.length
         regions.set(flow.regionId, { leader: sum.leader + leader, replica: sum.replica + replica })
         for (let at = 0; at < region.peerCount; at++) if (region.storeAt(at) !== store) add(region.storeAt(at), replica)
       }

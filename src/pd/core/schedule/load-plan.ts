@@ -286,7 +286,8 @@ class Planner {
 
   /** How the other voters follow a new leader into its copyset; undefined if they cannot. */
   #followers({ record }: Part, from: Bin, to: Bin): LoadMove['others'] {
-    const [round, first] = [this.#round, { from: from.sums, to: to.sums }]
+    const round = this.#round
+    const first = { from: from.sums, to: to.sums }
     const ways = waysToFollow(round, record, first).filter(way =>
       way.every(swap => this.bins.has(swap.from.storeId) && this.bins.has(swap.to.storeId)),
     )
@@ -349,7 +350,8 @@ class Planner {
     const to = this.bins.get(move.to)!
     part.moves.push(move)
     for (const swap of move.from === undefined ? [] : [{ from: move.from, to: move.to }, ...(move.others ?? [])]) {
-      const [source, target] = [this.bins.get(swap.from)!, this.bins.get(swap.to)!]
+      const source = this.bins.get(swap.from)!
+      const target = this.bins.get(swap.to)!
       part.record = withReplica(part.record, swap.from, swap.to)
       source.held -= part.cost.replica
       target.held += part.cost.replica

@@ -1,16 +1,13 @@
 import type { RegionId, StoreId } from '../../../common/ids.js'
 import { busyPercentMin, loadSplitSecondsMax } from '../../../wire/schedule-messages.js'
-import { planOf } from '../operators/operator-steps.js'
-import type { OperatorPlan } from '../operators/operator-steps.js'
+import { planOf, type OperatorPlan } from '../operators/operator-steps.js'
 import { keyBytes, textRangesOverlap } from '../key-text.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { swapsDelay, swapsRefusal } from './copyset-moves.js'
 import type { Decisions } from './decisions.js'
 import { busyRefusal, leaderTargetRefusal, unstableRefusal } from './filters.js'
-import { estimateLoad } from './load-estimate.js'
-import type { LoadEstimate } from './load-estimate.js'
-import { planLoad } from './load-plan.js'
-import type { LoadMove, LoadPlan } from './load-plan.js'
+import { estimateLoad, type LoadEstimate } from './load-estimate.js'
+import { planLoad, type LoadMove, type LoadPlan } from './load-plan.js'
 import { moveLeader, moveReplica, placeOf, transferLeader } from './moves.js'
 import type { Round } from './round.js'
 import { scatterSteps, swapPlan } from './scatter-plan.js'
@@ -182,7 +179,8 @@ function collectParts({ nowMs, cluster: { tree, operators, heat } }: Round, pass
     } = split
     if (isRunning(split) && operators.pendingOf(regionId)?.source === 'scheduler')
       operators.cancel(regionId, 'its load cannot be divided')
-    const [parts, cost] = [partsOf(split), pass.estimate.regions.get(regionId)!]
+    const parts = partsOf(split)
+    const cost = pass.estimate.regions.get(regionId)!
     // With fewer parts than requested, only the next measurement knows their costs. Until then the region counts as whole.
     if (parts.length !== shares.length) continue
     for (const [at, part] of parts.entries()) {
@@ -223,10 +221,8 @@ function operatorFor(
   region: RegionRecord,
   { from: replaced, to: target, leads, others = [] }: LoadMove,
 ): OperatorPlan | { readonly reason: string; readonly isRefusal: boolean } {
-  const [from, to] = [
-    replaced === undefined ? round.leaderOf(region) : round.stores.get(replaced),
-    round.stores.get(target),
-  ]
+  const from = replaced === undefined ? round.leaderOf(region) : round.stores.get(replaced)
+  const to = round.stores.get(target)
   if (from === undefined || to === undefined || region.peerOn(from.storeId) === undefined) {
     return { reason: 'the region has changed since the move was planned', isRefusal: true }
   }
@@ -242,7 +238,8 @@ function operatorFor(
   if (others.length > 0) {
     const swaps = [{ from, to }]
     for (const other of others) {
-      const [source, store] = [round.stores.get(other.from), round.stores.get(other.to)]
+      const source = round.stores.get(other.from)
+      const store = round.stores.get(other.to)
       if (source === undefined || store === undefined) return { reason: 'a store has been removed', isRefusal: true }
       swaps.push({ from: source, to: store })
     }

@@ -2,8 +2,7 @@ import { peerId } from '../../../common/ids.js'
 import type { PeerRef } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
 import { areRivals } from '../stores/nodes.js'
-import { planOf, replacePlan } from '../operators/operator-steps.js'
-import type { OperatorPlan } from '../operators/operator-steps.js'
+import { planOf, replacePlan, type OperatorPlan } from '../operators/operator-steps.js'
 import { moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { nodesIn } from '../stores/store-view.js'
@@ -88,9 +87,11 @@ export const moveLeader: Move = {
     unstableRefusal(round, region, to.storeId) ??
     placeRefusal(round, region, from, to),
   plan(round, region, from, to) {
-    const [place, peer] = [placeOf(region), newPeer(round, to)]
+    const place = placeOf(region)
+    const peer = newPeer(round, to)
     if (peer === undefined) return undefined
-    const [name, old] = ['moveLeader', region.peerOn(from.storeId)!]
+    const name = 'moveLeader'
+    const old = region.peerOn(from.storeId)!
     const transfer: Operator = { kind: 'transferLeader', ...place, peer: { ...peer, role: 'voter' } }
     if (areRivals(nodesIn(round.views), from.storeId, to.storeId))
       return { name, steps: [...swapSteps(region, old, peer), transfer] }
@@ -125,7 +126,10 @@ export const moveReplica: Move = {
       : placeRefusal(round, region, from, to),
   plan(round, region, from, to) {
     if (keepsLead(round, region, from)) return moveLeader.plan(round, region, from, to)
-    const [name, place, old, peer] = ['moveReplica', placeOf(region), region.peerOn(from.storeId)!, newPeer(round, to)]
+    const name = 'moveReplica'
+    const place = placeOf(region)
+    const old = region.peerOn(from.storeId)!
+    const peer = newPeer(round, to)
     if (peer === undefined) return undefined
     if (old.role === 'learner') {
       return {

@@ -7,8 +7,7 @@ import type { StoreId } from '../../../common/ids.js'
 import { rulesOf } from '../placement.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { voterStoresOf } from '../rules/copysets.js'
-import { standIns, swapsDelay, swapsInto, swapsRefusal } from './copyset-moves.js'
-import type { Swap } from './copyset-moves.js'
+import { standIns, swapsDelay, swapsInto, swapsRefusal, type Swap } from './copyset-moves.js'
 import type { Decisions } from './decisions.js'
 import { moveReplica } from './moves.js'
 import type { Round } from './round.js'
@@ -32,7 +31,8 @@ export class Regrouper {
     // Until a store has reported its free space to this PD leader, the regions that have left it for lack of space seem to be outside.
     const isKnown = ({ storeId }: StoreSums): boolean => round.cluster.liveness.statsOf(storeId) !== undefined
     if (round.copysets === undefined || !round.serving.every(isKnown)) return undefined
-    const [from, found] = [this.#after, [] as RegionRecord[]]
+    const from = this.#after
+    const found = [] as RegionRecord[]
     let left = checkedMax
     this.#after = undefined
     round.cluster.tree.walkAfter(from, region => {
@@ -92,7 +92,8 @@ function swapsFor(round: Round, region: RegionRecord): readonly Swap[] | string 
     cooldowns.refusal(region.regionId, 'replica', nowMs) ??
     (nowMs < heat.busy.spreadingUntilMs ? 'the load of busy stores is being spread' : undefined)
   if (obstacle !== undefined) return obstacle
-  const [copysets, voters] = [round.copysetsOf(region)!, voterStoresOf(region)]
+  const copysets = round.copysetsOf(region)!
+  const voters = voterStoresOf(region)
   // A learner of the region may occupy the store that a voter would need.
   const isReachable = (at: number): boolean =>
     voters.every(

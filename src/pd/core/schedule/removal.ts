@@ -5,11 +5,9 @@ import { diskLabel } from '../../../meta/nodes.js'
 import { rulesOf } from '../placement.js'
 import { allows, constraintsText, isTogether } from '../rules/constraints.js'
 import type { KeyRules } from '../rules/layout.js'
-import { isVoting, ruleName } from '../rules/rule.js'
-import type { PlacementRule } from '../rules/rule.js'
+import { isVoting, ruleName, type PlacementRule } from '../rules/rule.js'
 import { relaxed } from '../rules/unmatched.js'
-import { lookupUnits, StepBudget } from '../steps.js'
-import type { Steps } from '../steps.js'
+import { lookupUnits, StepBudget, type Steps } from '../steps.js'
 import { leaderlessRefusal } from './filters.js'
 import type { Round } from './round.js'
 import type { StoreSums } from './store-sums.js'
@@ -115,7 +113,8 @@ function lackOfStores(
       const where = rule.isolationLevel === '' ? '' : `, each in another ${rule.isolationLevel}`
       return `rule ${ruleName(rule)} needs ${rule.count} stores${withText(rule)}${where}, ${lackText(rule.count, apart.length)}`
     })
-  const [wanted, usable] = [voters + learners, labels.filter(one => rules.some(rule => allows(rule, one))).length]
+  const wanted = voters + learners
+  const usable = labels.filter(one => rules.some(rule => allows(rule, one))).length
   return lacks.length > 0 || usable >= wanted
     ? lacks
     : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]

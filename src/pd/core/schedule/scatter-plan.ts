@@ -1,19 +1,23 @@
-import { peerId } from '../../../common/ids.js'
-import type { StoreId } from '../../../common/ids.js'
+import { peerId, type StoreId } from '../../../common/ids.js'
 import type { PeerRef } from '../../../common/cluster/region.js'
 import type { Operator } from '../../../wire/messages.js'
-import { replacePlan } from '../operators/operator-steps.js'
-import type { OperatorPlan } from '../operators/operator-steps.js'
+import { replacePlan, type OperatorPlan } from '../operators/operator-steps.js'
 import { leaderRefusal, moveRefusal } from '../placement.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { voterStoresOf } from '../rules/copysets.js'
-import { afterSwaps, leaderAfter, storesBeside, swapsInto, swapsRefusal, withinCopyset } from './copyset-moves.js'
-import type { Swap } from './copyset-moves.js'
+import {
+  afterSwaps,
+  leaderAfter,
+  storesBeside,
+  swapsInto,
+  swapsRefusal,
+  withinCopyset,
+  type Swap,
+} from './copyset-moves.js'
 import { grantRefusal, leaderTargetRefusal, replicaTargetRefusal, unstableRefusal } from './filters.js'
 import { placeOf } from './moves.js'
 import type { Round } from './round.js'
-import { meanOf } from './store-sums.js'
-import type { StoreSums } from './store-sums.js'
+import { meanOf, type StoreSums } from './store-sums.js'
 
 /** How many voters and leaders of a scatter group each store has been assigned. */
 export type Tally = Record<'voters' | 'leaders', Map<StoreId, number>>
@@ -64,7 +68,8 @@ export function scatterLayout(round: Round, region: RegionRecord, tally: Tally):
       replicaTargetRefusal(round, store, region.approximateBytes) ??
       (leads ? leaderTargetRefusal(round, store) : undefined) ??
       moveRefusal(moved, peer, store.view, views, config)
-    const [isWithin, isOutside] = [withinCopyset(round, moved, peer.storeId), round.isOutsideCopysets(moved)]
+    const isWithin = withinCopyset(round, moved, peer.storeId)
+    const isOutside = round.isOutsideCopysets(moved)
     const to = free.find(
       store =>
         votersOn(store) < votersOn(peer) && (isOutside || isWithin(store.storeId)) && refusalOf(store) === undefined,

@@ -3,14 +3,11 @@ import { keyBytes } from '../key-text.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { heatGuard } from './balance-hot.js'
 import type { Decisions } from './decisions.js'
-import { Leveller } from './leveller.js'
-import type { Measure } from './leveller.js'
-import { moveReplica, transferLeader } from './moves.js'
-import type { Move } from './moves.js'
+import { Leveller, type Measure } from './leveller.js'
+import { moveReplica, transferLeader, type Move } from './moves.js'
 import type { Round, Scheduler } from './round.js'
 import type { SchedulerEntry } from './scheduling-state.js'
-import { influenceOf } from './store-sums.js'
-import type { StoreSums } from './store-sums.js'
+import { influenceOf, type StoreSums } from './store-sums.js'
 
 /** A range with more regions is balanced in pieces: if every piece is even, so is the whole. */
 const pieceRegions = 2_048

@@ -2,15 +2,13 @@ import QuickLRU from 'quick-lru'
 import type { RegionId } from '../../../common/ids.js'
 import { shareOf } from '../../../common/flow/quota.js'
 import { scatterName } from '../../../wire/schedule-messages.js'
-import { historyMax } from '../operators/operator-history.js'
-import type { OperatorHistory, OperatorNote } from '../operators/operator-history.js'
+import { historyMax, type OperatorHistory, type OperatorNote } from '../operators/operator-history.js'
 import { lostQuorumText } from '../regions/region-outage.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import { Decisions } from './decisions.js'
 import { busyRefusal, illRefusal, storeDelay } from './filters.js'
 import type { Round } from './round.js'
-import { scatterLayout, scatterSteps } from './scatter-plan.js'
-import type { ScatterLayout, Tally } from './scatter-plan.js'
+import { scatterLayout, scatterSteps, type ScatterLayout, type Tally } from './scatter-plan.js'
 
 /** The scatter queue is bounded by the operator history, so that the outcome of every job can be looked up. */
 export const scatterQueueMax = historyMax

@@ -1,5 +1,4 @@
-import { storeId } from '../../../common/ids.js'
-import type { StoreId } from '../../../common/ids.js'
+import { storeId, type StoreId } from '../../../common/ids.js'
 
 /** The scheduler kinds, in run order. Earlier schedulers get the first choice of regions and operator slots. */
 export const schedulerKinds = [

@@ -1,13 +1,11 @@
 import { storeId } from '../../../common/ids.js'
 import { limits } from '../../../common/flow/limits.js'
-import { err, ok } from '../../../common/result.js'
-import type { Result } from '../../../common/result.js'
+import { err, ok, type Result } from '../../../common/result.js'
 import type { SchedulingRequest } from '../../../wire/schedule-messages.js'
 import { keyText } from '../key-text.js'
 import { storeLimitMax } from './config.js'
 import { parseSchedulerName, schedulerNamesText } from './scheduler-names.js'
-import { everything } from './scheduling-state.js'
-import type { SchedulingChange, SchedulingState } from './scheduling-state.js'
+import { everything, type SchedulingChange, type SchedulingState } from './scheduling-state.js'
 
 /** An encoded key is longer than its user key. */
 const boundBytesMax = 2 * limits.keyBytesMax
@@ -46,7 +44,8 @@ function additionOf(request: SchedulingRequest): Result<SchedulingChange, string
   const longest = Math.max(request.start.length, request.end.length)
   if (parsed.kind !== 'scatter-range' && longest > 0) return err('only scatter-range takes keys')
   if (longest > boundBytesMax) return err(`a range bound may have at most ${boundBytesMax} bytes`)
-  const [start, end] = [keyText(request.start), keyText(request.end)]
+  const start = keyText(request.start)
+  const end = keyText(request.end)
   return end !== '' && end <= start
     ? err('the end of a range must be above its start')
     : ok({ kind: 'add', name: parsed.name, start, end })

@@ -1,6 +1,5 @@
 import type { StoreId } from '../../../common/ids.js'
-import { slowMsMin } from '../../../wire/schedule-messages.js'
-import type { StoreLoad } from '../../../wire/schedule-messages.js'
+import { slowMsMin, type StoreLoad } from '../../../wire/schedule-messages.js'
 import type { Nodes } from '../stores/nodes.js'
 import type { SchedulingChange } from './scheduling-state.js'
 
@@ -67,7 +66,8 @@ export class SlowStores {
   ) {}
 
   onHeartbeat(store: StoreId, load: StoreLoad, atMs: number): void {
-    const [syncMs, applyMs] = [measured(load.syncMs), measured(load.applyMs)]
+    const syncMs = measured(load.syncMs)
+    const applyMs = measured(load.applyMs)
     const ratioTo = (latencyOf: LatencyOf): number =>
       Math.max(this.#ratio(store, 'syncMs', syncMs, latencyOf), this.#ratio(store, 'applyMs', applyMs, latencyOf))
     const ratio = ratioTo(latest)

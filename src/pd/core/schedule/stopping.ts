@@ -1,10 +1,8 @@
 import type { StoreId } from '../../../common/ids.js'
-import { haveMajority, votes } from '../../../common/cluster/region.js'
-import type { PeerRef } from '../../../common/cluster/region.js'
+import { haveMajority, votes, type PeerRef } from '../../../common/cluster/region.js'
 import type { RegionRecord } from '../regions/region-record.js'
 import type { RegionTree } from '../regions/region-tree.js'
-import { lookupUnits, StepBudget } from '../steps.js'
-import type { Steps } from '../steps.js'
+import { lookupUnits, StepBudget, type Steps } from '../steps.js'
 import type { NodeView } from '../stores/nodes.js'
 import type { Round } from './round.js'
 import { evictionOf } from './scheduler-names.js'
@@ -52,7 +50,8 @@ function absencesIn({ cluster, views, nowMs }: Round): Map<StoreId, string> {
 export function* stopObstacles(roundNow: () => Round, stores: readonly StoreId[]): Steps<readonly string[]> {
   const absences = new Map<StoreId, string>()
   for (let obstacles: readonly string[] | undefined; ;) {
-    const [round, before] = [roundNow(), absences.size]
+    const round = roundNow()
+    const before = absences.size
     for (const [id, absence] of absencesIn(round)) absences.set(id, absence)
     if (obstacles !== undefined && (obstacles.length > 0 || absences.size === before)) return obstacles
     obstacles = yield* quorumLosses(round.cluster.tree, new Set(stores), absences)

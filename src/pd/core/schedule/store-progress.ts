@@ -2,8 +2,7 @@ import type { StoreId } from '../../../common/ids.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 import type { StoreProgress } from '../../../wire/schedule-messages.js'
 import type { Round } from './round.js'
-import { meanOf } from './store-sums.js'
-import type { StoreSums } from './store-sums.js'
+import { meanOf, type StoreSums } from './store-sums.js'
 
 export type NodeState = 'preparing' | 'serving' | 'removing' | 'removed'
 

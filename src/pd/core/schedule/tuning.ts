@@ -1,6 +1,5 @@
 import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
-import { storeId } from '../../../common/ids.js'
-import type { StoreId } from '../../../common/ids.js'
+import { storeId, type StoreId } from '../../../common/ids.js'
 
 export type Setting = number | boolean | string | readonly string[]
 

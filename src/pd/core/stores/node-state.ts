@@ -1,15 +1,12 @@
 import type { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
-import { storeId } from '../../../common/ids.js'
-import type { StoreId } from '../../../common/ids.js'
+import { storeId, type StoreId } from '../../../common/ids.js'
 import { hostNameOf } from '../../../meta/host-name.js'
 import { labelOf } from '../../../meta/labels.js'
 import { defaultHostParents, groupByNode, nodeLabel } from '../../../meta/nodes.js'
 import type { StoreMeta } from '../../../wire/messages.js'
-import { Nodes, safeNodesMin } from './nodes.js'
-import type { NodeView } from './nodes.js'
+import { Nodes, safeNodesMin, type NodeView } from './nodes.js'
 import { evictionOf } from '../schedule/scheduler-names.js'
-import { validateStore } from '../schedule/scheduling-state.js'
-import type { SchedulingChange, SchedulingState } from '../schedule/scheduling-state.js'
+import { validateStore, type SchedulingChange, type SchedulingState } from '../schedule/scheduling-state.js'
 
 /** All changes are idempotent. A node is identified by any of its stores. */
 export type NodeChange =

@@ -4,8 +4,7 @@ import type { StoreId } from '../../../common/ids.js'
 import { hostNameOf } from '../../../meta/host-name.js'
 import { labelOf } from '../../../meta/labels.js'
 import { defaultHostLabel, diskLabel, groupByNode, hasNodeIds, nodeLabel } from '../../../meta/nodes.js'
-import { keepsVote } from '../../../common/cluster/region.js'
-import type { PeerRef } from '../../../common/cluster/region.js'
+import { keepsVote, type PeerRef } from '../../../common/cluster/region.js'
 import type { Operator, StoreMeta } from '../../../wire/messages.js'
 import type { StoreSpace } from './store-space.js'
 
@@ -111,14 +110,16 @@ export class Nodes {
 
 /** The names of a store's host: that in its address, and that in a default `host` label, each with and without its domain. */
 function hostNamesOf({ address, labels }: StoreMeta): readonly string[] {
-  const [host, suffix] = [labelOf(labels, 'host'), defaultHostLabel('-', labelOf(labels, nodeLabel)).slice(1)]
+  const host = labelOf(labels, 'host')
+  const suffix = defaultHostLabel('-', labelOf(labels, nodeLabel)).slice(1)
   const isDefault = suffix !== '-' && host.endsWith(suffix)
   const names = [hostNameOf(address), ...(isDefault ? [host.slice(0, -suffix.length).toLowerCase()] : [])]
   return names.flatMap(name => (/^[\d.]+$/.test(name) ? name : [name, name.split('.')[0]!]))
 }
 
 export function noNodeText(name: string, nodes: Nodes): string {
-  const [shown, matches] = [JSON.stringify(name.substring(0, 100)), nodes.matching(name)]
+  const shown = JSON.stringify(name.substring(0, 100))
+  const matches = nodes.matching(name)
   const isLabel = matches.some(node => node.stores.some(({ labels }) => labelOf(labels, 'host') === name))
   return matches.length > 1
     ? `${matches.length} nodes have the host ${isLabel ? 'label' : 'name'} ${shown}: use one of ${listText(matches.map(node => node.name))}`
@@ -147,7 +148,8 @@ export function secondVoterRefusal(
   for (const { storeId } of after) {
     const node = nodeOf(storeId)
     if (node?.takesOneVoter !== true) continue
-    const [had, gets] = [votersOn(before, node), votersOn(after, node)]
+    const had = votersOn(before, node)
+    const gets = votersOn(after, node)
     if (gets.length <= Math.max(1, had.length)) continue
     const kept = gets.find(peer => had.some(one => one.storeId === peer.storeId))
     if (kept !== undefined) return secondVoterText(node, kept.storeId)

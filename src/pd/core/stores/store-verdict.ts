@@ -10,10 +10,12 @@ import {
   groupOf,
   isUnrestartable,
   knownConditions,
+  type Bar,
+  type Condition,
+  type ConditionKind,
+  type ConditionRow,
 } from '../../../meta/conditions.js'
-import type { Bar, Condition, ConditionKind, ConditionRow } from '../../../meta/conditions.js'
-import { stalledReplicasMax } from '../../../wire/messages.js'
-import type { StalledReplica, StoreMeta, StoreStats } from '../../../wire/messages.js'
+import { stalledReplicasMax, type StalledReplica, type StoreMeta, type StoreStats } from '../../../wire/messages.js'
 import type { Liveness } from './store-liveness.js'
 
 /** A larger clock offset is a problem. Wall clocks decide TTLs, which are in seconds. */

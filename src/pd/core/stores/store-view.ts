@@ -2,10 +2,8 @@ import type { StoreId } from '../../../common/ids.js'
 import type { StoreMeta } from '../../../wire/messages.js'
 import type { NodeOf, NodeView } from './nodes.js'
 import type { Liveness } from './store-liveness.js'
-import { isLowSpace } from './store-space.js'
-import type { SpaceConfig, StoreSpace } from './store-space.js'
-import { standingOf } from './store-verdict.js'
-import type { Standing } from './store-verdict.js'
+import { isLowSpace, type SpaceConfig, type StoreSpace } from './store-space.js'
+import { standingOf, type Standing } from './store-verdict.js'
 
 /** A store as checkers and schedulers see it. */
 export interface StoreView {

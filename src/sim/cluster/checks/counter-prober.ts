@@ -1,5 +1,4 @@
-import { commitModes } from '../../../verify/transactions/api.js'
-import type { TxnSource } from '../../../verify/transactions/api.js'
+import { commitModes, type TxnSource } from '../../../verify/transactions/api.js'
 import { run } from '../../../verify/transactions/workloads.js'
 import { OracleFailure } from '../../failure.js'
 import type { SimRandom } from '../../random.js'

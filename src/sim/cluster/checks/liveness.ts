@@ -5,12 +5,10 @@
 import type { RunUntil } from '../../cut.js'
 import { OracleFailure } from '../../failure.js'
 import type { SimRandom } from '../../random.js'
-import { degrade, repair } from '../faults/degradations.js'
-import type { Machine } from '../faults/degradations.js'
+import { degrade, repair, type Machine } from '../faults/degradations.js'
 import { holdsQuorums, pickDegraded } from '../healthy-part.js'
 import { ListedStores } from '../listed-stores.js'
-import { degradations, hasWideRaftWindow } from '../plan.js'
-import type { ClusterPlan } from '../plan.js'
+import { degradations, hasWideRaftWindow, type ClusterPlan } from '../plan.js'
 import { SteadyClient } from '../steady-client.js'
 import { longestElectionMs } from '../timings.js'
 import type { ClusterWorld } from '../world.js'
@@ -31,7 +29,8 @@ const stepMs = 250
 export function withDegradation(plan: ClusterPlan, random: SimRandom): ClusterPlan {
   if (!random.chance(degradedShare)) return plan
   // Hung reads replace some other faults of disks. They have their own random stream, so that other seeds keep their plans.
-  const [others, reads] = [degradations.filter(kind => kind !== 'hungReads'), random.fork('reads')]
+  const others = degradations.filter(kind => kind !== 'hungReads')
+  const reads = random.fork('reads')
   const drawn = Array.from({ length: random.pick([1, 2, 2, 3])! }, () => random.pick(others)!).map(kind =>
     (kind === 'stallingDisk' || kind === 'readOnlyDisk') && reads.chance(hungReadsShare) ? 'hungReads' : kind,
   )

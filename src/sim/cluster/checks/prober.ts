@@ -1,7 +1,6 @@
 import type { CallResult, RpcChannel } from '../../../transport/api.js'
 import { fromUtf8, utf8 } from '../../../common/encoding/bytes.js'
-import { regionContains } from '../../../common/cluster/region.js'
-import type { Region } from '../../../common/cluster/region.js'
+import { regionContains, type Region } from '../../../common/cluster/region.js'
 import { engineKeyOf } from '../../../rawkv/codec.js'
 import type { PeerInfo, RequestContext } from '../../../wire/messages.js'
 import { rawKeyOf } from '../../gateway/stored-keys.js'

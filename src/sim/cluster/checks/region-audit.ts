@@ -1,7 +1,6 @@
 import { compareBytes, emptyBytes, toHex } from '../../../common/encoding/bytes.js'
 import type { Ts } from '../../../common/ids.js'
-import { epochIsStale, regionsOverlap } from '../../../common/cluster/region.js'
-import type { Region } from '../../../common/cluster/region.js'
+import { epochIsStale, regionsOverlap, type Region } from '../../../common/cluster/region.js'
 import { isTxnValueKey } from '../../../common/keys/row-kinds.js'
 import { tsZero } from '../../../common/keys/ts-codec.js'
 import { Cf } from '../../../engine/api.js'
@@ -218,7 +217,8 @@ export class RegionAudit {
   #checkDisjoint(node: string, replicas: readonly Replica[]): void {
     const sorted = [...replicas].sort((left, right) => compareBytes(left.region.startKey, right.region.startKey))
     for (let at = 1; at < sorted.length; at++) {
-      const [left, right] = [sorted[at - 1]!.region, sorted[at]!.region]
+      const left = sorted[at - 1]!.region
+      const right = sorted[at]!.region
       if (!regionsOverlap(left, right)) continue
       throw new OracleFailure(
         'ranges on one store do not overlap',

@@ -2,8 +2,7 @@
 import type { SimRandom } from '../../random.js'
 import type { SimDisk } from '../../sim-disk.js'
 import type { SimNode } from '../../sim-env.js'
-import { listedMs } from '../listed-stores.js'
-import type { Evidence } from '../listed-stores.js'
+import { listedMs, type Evidence } from '../listed-stores.js'
 import type { Degradation } from '../plan.js'
 import type { ClusterWorld } from '../world.js'
 

@@ -49,7 +49,8 @@ export async function revertStore(world: ClusterWorld, runUntil: RunUntil): Prom
   )
   if (!reverted || !lagging || !ahead || world.nodes.some(node => node.endedAt !== undefined)) return
 
-  const [putBackCopy, countOfCopy] = [reverted.disk.copy(), syncCountOf(reverted)]
+  const putBackCopy = reverted.disk.copy()
+  const countOfCopy = syncCountOf(reverted)
   powerOff(lagging)
   lagging.ended()
   for (const key of world.keys) void world.clients[0]!.write(key)
@@ -97,7 +98,8 @@ export async function revertMember(world: ClusterWorld, runUntil: RunUntil): Pro
   if (!leader?.node.isAlive || !reverted?.pd || isDisturbed()) return
 
   const termOf = ({ disk }: PdHost): number => disk.durable.region(pdRegionId)?.hardState?.term ?? 0
-  const [putBackCopy, termOfCopy] = [reverted.disk.copy(), termOf(reverted)]
+  const putBackCopy = reverted.disk.copy()
+  const termOfCopy = termOf(reverted)
   powerOff(leader)
   for (const untilMs = scheduler.now + startMsMax; termOf(reverted) === termOfCopy && scheduler.now < untilMs;)
     await pass(stepMs)

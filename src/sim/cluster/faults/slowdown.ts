@@ -11,8 +11,7 @@ import type { SimRandom } from '../../random.js'
 import type { SimNode } from '../../sim-env.js'
 import { listedMs, ListedStores } from '../listed-stores.js'
 import { termsOf } from '../checks/liveness.js'
-import { hasWideRaftWindow } from '../plan.js'
-import type { ClusterPlan, Slowdown } from '../plan.js'
+import { hasWideRaftWindow, type ClusterPlan, type Slowdown } from '../plan.js'
 import { checkTiling } from '../checks/region-audit.js'
 import { SteadyClient } from '../steady-client.js'
 import { longestElectionMs } from '../timings.js'
@@ -181,7 +180,9 @@ class SlowPhase {
     const epochs = (): string =>
       [...new Set(world.infos().map(({ info: { region } }) => `${region.regionId}/${region.epoch.version}`))].join()
     const pdTerm = (): number => Math.max(...world.pdHosts.map(({ pd }) => pd?.describe().term ?? 0))
-    const [before, epochsBefore, pdTermBefore] = [new Map(termsOf(world)), epochs(), pdTerm()]
+    const before = new Map(termsOf(world))
+    const epochsBefore = epochs()
+    const pdTermBefore = pdTerm()
     const listed = new ListedStores(world)
     const { part, leastMs } = this.#slowdown
     if (part === 'disks' && leastMs >= listedMs) for (const host of world.storeHosts) listed.expect(host, 'writes')

@@ -1,8 +1,7 @@
 import { assert } from '../../../common/assert.js'
 import { compareBytes } from '../../../common/encoding/bytes.js'
 import { isUnreadable, StorageError } from '../../../common/errors.js'
-import { logIndex, term } from '../../../common/ids.js'
-import type { LogIndex, RegionId, Term, Ts } from '../../../common/ids.js'
+import { logIndex, term, type LogIndex, type RegionId, type Term, type Ts } from '../../../common/ids.js'
 import { isBeforeEnd } from '../../../common/keys/key-range.js'
 import { tsMax } from '../../../common/keys/ts-codec.js'
 import {
@@ -13,26 +12,36 @@ import {
   joinedHistory,
   noIngests,
   withNote,
+  type IngestHistory,
 } from '../../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../../meta/files/ingest-history.js'
 import type { PeerRef, Region } from '../../../common/cluster/region.js'
-import { knob, knobValues } from '../../../common/knobs.js'
-import type { Knobs, KnobValues } from '../../../common/knobs.js'
-import { Cf } from '../../../engine/api.js'
-import type { Engine } from '../../../engine/api.js'
+import { knob, knobValues, type Knobs, type KnobValues } from '../../../common/knobs.js'
+import { Cf, type Engine } from '../../../engine/api.js'
 import { BatchWriter } from '../../../engine/batch-writer.js'
-import { EntryType } from '../../../raft/types.js'
-import type { Entry, Message } from '../../../raft/types.js'
+import { EntryType, type Entry, type Message } from '../../../raft/types.js'
 import { decodeConfChange } from '../../../raft/confchange/conf-change.js'
 import type { ConfChangeV2 } from '../../../raft/raw-node.js'
 import type { ApplyEvaluator, DiskTimes } from '../../api.js'
-import { decodeMembersContext, decodeSplit, EntryFlag, entryHeaderBytes, EntryKind, readEntryHeader } from './entry.js'
-import type { SplitPart } from './entry.js'
+import {
+  decodeMembersContext,
+  decodeSplit,
+  EntryFlag,
+  entryHeaderBytes,
+  EntryKind,
+  readEntryHeader,
+  type SplitPart,
+} from './entry.js'
 import { initialLog } from '../../config.js'
 import { takesIngest } from './ingest-entry.js'
 import { changedRegion } from './members.js'
-import { encodeMergeFacts, inheritedFacts, isMergeKind, mergeHistory, noMerges } from './merge-records.js'
-import type { MergeFacts } from './merge-records.js'
+import {
+  encodeMergeFacts,
+  inheritedFacts,
+  isMergeKind,
+  mergeHistory,
+  noMerges,
+  type MergeFacts,
+} from './merge-records.js'
 import { isAttempt, reshaped, takes } from './merge-rules.js'
 import { ConditionalEntry } from './conditional-entry.js'
 import { applyKey, encodeApplyState, encodeRegion, ingestKey, mergeKey, regionKey } from './state-records.js'

@@ -1,6 +1,5 @@
 import type { RawNode } from '../../../raft/raw-node.js'
-import { MessageType } from '../../../raft/types.js'
-import type { Message } from '../../../raft/types.js'
+import { MessageType, type Message } from '../../../raft/types.js'
 import { storeLimits } from '../../config.js'
 
 /**

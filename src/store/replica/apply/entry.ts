@@ -6,8 +6,7 @@ import { readPeer, writePeer } from '../../../common/cluster/region-codec.js'
 import type { Epoch, PeerRef } from '../../../common/cluster/region.js'
 import { readF64, readU32, writeF64, writeU32 } from '../../../common/encoding/u32.js'
 import { BatchOp } from '../../../engine/api.js'
-import { EntryType } from '../../../raft/types.js'
-import type { Entry } from '../../../raft/types.js'
+import { EntryType, type Entry } from '../../../raft/types.js'
 import type { SplitIds } from '../../../wire/messages.js'
 
 /**

@@ -1,7 +1,11 @@
-import { isJoint, keepsVote } from '../../../common/cluster/region.js'
-import type { PeerRef, PeerRole, Region } from '../../../common/cluster/region.js'
-import { entersJoint, leavesJoint } from '../../../raft/confchange/conf-change.js'
-import type { ConfChange, ConfChangeType, ConfChangeV2 } from '../../../raft/confchange/conf-change.js'
+import { isJoint, keepsVote, type PeerRef, type PeerRole, type Region } from '../../../common/cluster/region.js'
+import {
+  entersJoint,
+  leavesJoint,
+  type ConfChange,
+  type ConfChangeType,
+  type ConfChangeV2,
+} from '../../../raft/confchange/conf-change.js'
 import type { ConfState } from '../../../raft/types.js'
 import { encodeMembersContext, encodePeerContext } from './entry.js'
 

@@ -1,11 +1,9 @@
 import { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import { concatBytes } from '../../../common/encoding/bytes.js'
-import { logIndex, regionId, term } from '../../../common/ids.js'
-import type { LogIndex, RegionId, Term } from '../../../common/ids.js'
+import { logIndex, regionId, term, type LogIndex, type RegionId, type Term } from '../../../common/ids.js'
 import type { Epoch, Region } from '../../../common/cluster/region.js'
 import { knob } from '../../../common/knobs.js'
-import { EntryType } from '../../../raft/types.js'
-import type { Entry } from '../../../raft/types.js'
+import { EntryType, type Entry } from '../../../raft/types.js'
 import { entryHeaderBytes, EntryKind, writeEntryHeader } from './entry.js'
 
 /** One attempt to merge a region into its neighbour. The log position of its PrepareMerge entry identifies it. */

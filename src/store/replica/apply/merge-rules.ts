@@ -1,10 +1,8 @@
 import { equalBytes } from '../../../common/encoding/bytes.js'
 import type { RegionId } from '../../../common/ids.js'
-import { isJoint, sameEpoch } from '../../../common/cluster/region.js'
-import type { Region } from '../../../common/cluster/region.js'
+import { isJoint, sameEpoch, type Region } from '../../../common/cluster/region.js'
 import type { Entry } from '../../../raft/types.js'
-import { EntryKind, readEntryHeader } from './entry.js'
-import type { EntryHeader } from './entry.js'
+import { EntryKind, readEntryHeader, type EntryHeader } from './entry.js'
 import {
   decodeCommitMerge,
   decodePrepareMerge,
@@ -12,8 +10,9 @@ import {
   hasTaken,
   isCommitMerge,
   takingFacts,
+  type MergeFacts,
+  type Merging,
 } from './merge-records.js'
-import type { MergeFacts, Merging } from './merge-records.js'
 
 /** A region's descriptor and merge state as of its applied index. */
 export interface Shaped {

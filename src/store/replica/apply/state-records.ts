@@ -1,16 +1,24 @@
 import { assert } from '../../../common/assert.js'
 import { ByteReader, ByteWriter } from '../../../common/encoding/byte-codec.js'
 import { StorageError } from '../../../common/errors.js'
-import { logIndex, peerId, regionId, term, ts } from '../../../common/ids.js'
-import type { LogIndex, PeerId, RegionId, Term, Ts } from '../../../common/ids.js'
-import { decodeIngestHistory, encodeIngestHistory } from '../../../meta/files/ingest-history.js'
-import type { IngestHistory } from '../../../meta/files/ingest-history.js'
+import {
+  logIndex,
+  peerId,
+  regionId,
+  term,
+  ts,
+  type LogIndex,
+  type PeerId,
+  type RegionId,
+  type Term,
+  type Ts,
+} from '../../../common/ids.js'
+import { decodeIngestHistory, encodeIngestHistory, type IngestHistory } from '../../../meta/files/ingest-history.js'
 import { readRegion, writeRegion } from '../../../common/cluster/region-codec.js'
 import type { Region } from '../../../common/cluster/region.js'
 import { tsZero } from '../../../common/keys/ts-codec.js'
 import { writeBigU32, writeF64 } from '../../../common/encoding/u32.js'
-import { noMerges, readMergeFacts, writeMergeFacts } from './merge-records.js'
-import type { MergeFacts } from './merge-records.js'
+import { noMerges, readMergeFacts, writeMergeFacts, type MergeFacts } from './merge-records.js'
 
 /**
  * The persistent state of a replica.

@@ -3,10 +3,14 @@ import type { Env } from '../../../common/env.js'
 import type { PeerId, RegionId } from '../../../common/ids.js'
 import { DiskState } from '../../../meta/conditions.js'
 import type { HorizonSource } from '../../../raft/horizon.js'
-import { noticesMax, releaseOf } from '../../../wire/lease-heartbeat.js'
-import type { LeaseHeartbeat, LeaseResponse, Notice } from '../../../wire/lease-heartbeat.js'
-import { drawId, intervalTicks, silentTicks, timeoutTicks } from './lease-timing.js'
-import type { PairTiming } from './lease-timing.js'
+import {
+  noticesMax,
+  releaseOf,
+  type LeaseHeartbeat,
+  type LeaseResponse,
+  type Notice,
+} from '../../../wire/lease-heartbeat.js'
+import { drawId, intervalTicks, silentTicks, timeoutTicks, type PairTiming } from './lease-timing.js'
 
 /** The most heartbeats with notices that await a response. Further notices wait, at most one for each region. */
 const batchesMax = 4

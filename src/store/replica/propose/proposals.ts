@@ -5,21 +5,23 @@ import type { Clock } from '../../../common/env.js'
 import type { ServerError } from '../../../common/errors.js'
 import type { LogIndex, Term } from '../../../common/ids.js'
 import type { Epoch } from '../../../common/cluster/region.js'
-import { Stage } from '../../../common/metrics/request-trace.js'
-import type { RequestTrace } from '../../../common/metrics/request-trace.js'
-import { err, ok } from '../../../common/result.js'
-import type { Result } from '../../../common/result.js'
-import { knob } from '../../../common/knobs.js'
-import type { KnobValues } from '../../../common/knobs.js'
+import { Stage, type RequestTrace } from '../../../common/metrics/request-trace.js'
+import { err, ok, type Result } from '../../../common/result.js'
+import { knob, type KnobValues } from '../../../common/knobs.js'
 import { Cf } from '../../../engine/api.js'
 import { BatchWriter } from '../../../engine/batch-writer.js'
-import { ApplyOp, recordsHeadroomBytes } from '../../api.js'
-import type { EntryPlace } from '../../api.js'
+import { ApplyOp, recordsHeadroomBytes, type EntryPlace } from '../../api.js'
 import type { Applied } from '../apply/applier.js'
 import { storeLimits } from '../../config.js'
 import type { QueuedWrite, WriteLedger } from './write-ledger.js'
-import { EntryFlag, entryHeaderBytes, EntryKind, requestKind, writeEntryHeader } from '../apply/entry.js'
-import type { RequestKind } from '../apply/entry.js'
+import {
+  EntryFlag,
+  entryHeaderBytes,
+  EntryKind,
+  requestKind,
+  writeEntryHeader,
+  type RequestKind,
+} from '../apply/entry.js'
 
 assert(recordsHeadroomBytes === entryHeaderBytes, 'the room in front of records is for the header of an entry')
 

@@ -6,8 +6,7 @@ import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { karstProcess } from '../../../cli/kit.js'
 import { untilWhole } from '../../../e2e/kit.js'
 import { killAndRestart, metricOf } from '../faults.js'
-import { connectSql } from '../kit.js'
-import type { Testbed } from '../kit.js'
+import { connectSql, type Testbed } from '../kit.js'
 import { br, checksums, expectRows, load, localUrl } from './kit.js'
 import { commit, deleteRange, expectValues, randomValues } from './rows.js'
 
@@ -35,7 +34,9 @@ export async function checkDeadStore(testbed: Testbed): Promise<void> {
   const sql = await connectSql(await testbed.startTidb())
   const cluster = testbed.cluster!
   await load(sql)
-  const [expected, location, victim] = [await checksums(sql), localUrl(testbed, 'db'), cluster.stores[0]!]
+  const expected = await checksums(sql)
+  const location = localUrl(testbed, 'db')
+  const victim = cluster.stores[0]!
   await cluster.kill(victim)
   await killAndRestart(cluster, cluster.pd)
   const log = await br(testbed, 'backup', 'db', '--db', 'shop', '-s', location, '--checksum=true')
@@ -78,7 +79,8 @@ async function collectGarbage(testbed: Testbed, stores: readonly NodeProcess[]):
 /** Versions that a range delete has removed are newer than the restored ones, and must not make GC drop those. */
 export async function checkRestoreAfterGc(testbed: Testbed): Promise<void> {
   const cluster = await testbed.startCluster(eagerGc)
-  const [values, location] = [randomValues(), localUrl(testbed, 'txn')]
+  const values = randomValues()
+  const location = localUrl(testbed, 'txn')
   await commit(testbed, values)
   await br(testbed, 'backup', 'txn', '-s', location)
   await commit(testbed, randomValues())
@@ -101,7 +103,8 @@ export async function checkRestoreAfterGc(testbed: Testbed): Promise<void> {
  */
 export async function checkRestoreWithStoreDown(testbed: Testbed): Promise<void> {
   const cluster = await testbed.startCluster(eagerGc)
-  const [values, location] = [randomValues(), localUrl(testbed, 'txn')]
+  const values = randomValues()
+  const location = localUrl(testbed, 'txn')
   const [victim, ...others] = cluster.stores
   await commit(testbed, values)
   await br(testbed, 'backup', 'txn', '-s', location)

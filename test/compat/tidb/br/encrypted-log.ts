@@ -11,8 +11,7 @@ import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { karstProcess } from '../../../cli/kit.js'
 import { filesWith, newKeyFile } from '../../../security/encryption/kit.js'
 import { startKms } from '../../../security/encryption/kms-server.js'
-import { connectSql, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, scalar, Testbed, type Sql } from '../kit.js'
 import { br, localUrl } from './kit.js'
 
 const marker = 'Mark3r00'
@@ -39,13 +38,15 @@ async function stopAndSearch(testbed: Testbed): Promise<void> {
 
 async function roundTrip(source: Testbed, sql: Sql, name: string, keyFlags: readonly string[]): Promise<void> {
   const { pd } = source.connection!
-  const [log, full] = [localUrl(source, `${name}-log`), localUrl(source, `${name}-full`)]
+  const log = localUrl(source, `${name}-log`)
+  const full = localUrl(source, `${name}-full`)
   await br(source, 'log', 'start', ...task, '-s', log, ...keyFlags)
   await br(source, 'backup', 'full', '-s', full)
   await sql.query(`create database ${name}; create table ${name}.secrets (id int primary key, note blob);
     insert into ${name}.secrets with recursive ids (id) as (select 1 union all select id + 1 from ids where id < 300)
       select id, concat(random_bytes(id + 100), '${marker}') from ids`)
-  const [expected, ts] = [await checksumOf(sql, name), await pd.tso(1)]
+  const expected = await checksumOf(sql, name)
+  const ts = await pd.tso(1)
   const isStored = async (): Promise<boolean> => (await pd.controlLogBackup({ wantedTs: ts })).task!.storedTs >= ts
   await waitFor('the checkpoint', patienceMs, async () => (await isStored()) || undefined, 200)
   await br(source, 'log', 'stop', ...task)
@@ -74,7 +75,8 @@ async function roundTrip(source: Testbed, sql: Sql, name: string, keyFlags: read
 
 /** TiDB logs each task that it sees. */
 async function checkTidbLog(source: Testbed, keyFile: string): Promise<void> {
-  const [location, pd] = [join(source.folder, 'continuous'), ['--pd', source.cluster!.pdAddresses.join()]]
+  const location = join(source.folder, 'continuous')
+  const pd = ['--pd', source.cluster!.pdAddresses.join()]
   const { out } = await karstProcess([
     'backup',
     'create',

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { filesIn, filesWith } from '../../../security/encryption/kit.js'
 import { metricOf } from '../faults.js'
-import { connectSql, scalar } from '../kit.js'
-import type { Testbed } from '../kit.js'
+import { connectSql, scalar, type Testbed } from '../kit.js'
 import { br, localUrl } from './kit.js'
 
 /** An index key has its value in groups of eight bytes, so this stays whole there too. */

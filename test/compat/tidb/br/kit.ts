@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { installTidb } from '#scripts/install/tidb.mjs'
-import { connectSql, rows } from '../kit.js'
-import type { Row, Sql, Testbed } from '../kit.js'
+import { connectSql, rows, type Row, type Sql, type Testbed } from '../kit.js'
 import { runProgram } from '../programs.js'
 
 export const localUrl = ({ folder }: Testbed, name: string): string => `local://${join(folder, name)}`

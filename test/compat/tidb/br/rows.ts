@@ -56,7 +56,8 @@ export async function commit(testbed: Testbed, values: Values): Promise<void> {
     const mutations = values
       .slice(from, from + 100)
       .map((value, at) => ({ op: value === undefined ? 1 : 0, key: keyOf(from + at), value }))
-    const [keys, startVersion] = [mutations.map(({ key }) => key), await pd.tso(1)]
+    const keys = mutations.map(({ key }) => key)
+    const startVersion = await pd.tso(1)
     const { errors } = await onRegion(testbed, (kv, context) =>
       kv.call('KvPrewrite', { context, mutations, primaryLock: keys[0], startVersion, lockTtl: 60_000n }),
     )

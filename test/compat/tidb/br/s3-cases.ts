@@ -4,8 +4,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
-import { connect } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
+import { connect, type AddressInfo, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { testCertificate } from '../../../../src/security/test-authority.js'
 import { documentedPermissions } from '../../../backup/s3-permissions.js'
@@ -130,7 +129,8 @@ export const checkProxy = withS3(async (testbed, s3) => {
     client.pipe(connect(portOf(tls), '127.0.0.1').on('error', () => client.destroy())).pipe(client)
   })
   for (const server of [tls, proxy]) await once(server.listen(0, '127.0.0.1'), 'listening')
-  const [before, url] = [process.env, `http://127.0.0.1:${portOf(proxy)}`]
+  const before = process.env
+  const url = `http://127.0.0.1:${portOf(proxy)}`
   process.env = { ...before, HTTP_PROXY: url, HTTPS_PROXY: url, AWS_CA_BUNDLE: files.caPath }
   try {
     const values = await startWithRows(testbed)

@@ -4,8 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { killAndRestart } from '../faults.js'
-import { connectSql, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 async function checkOtherTools(sql: Sql): Promise<void> {
@@ -25,7 +24,9 @@ export const check: Check = {
     Testbed.run(async testbed => {
       const count = Number(parseArgs({ args, options: { rows: { type: 'string' } } }).values.rows ?? 64_000)
       const tidb = await testbed.startTidb()
-      const [sql, writer, observer] = [await connectSql(tidb), await connectSql(tidb), await connectSql(tidb)]
+      const sql = await connectSql(tidb)
+      const writer = await connectSql(tidb)
+      const observer = await connectSql(tidb)
       await checkOtherTools(sql)
       await sql.query(
         'create table big (id int primary key, k int, s varchar(40)); insert into big values (0, 0, md5(0))',
@@ -33,7 +34,8 @@ export const check: Check = {
       let size = 1
       for (; size < count; size *= 2)
         await sql.query(`insert into big select id + ${size}, id % 100, md5(id + ${size}) from big`)
-      let [isOver, updates] = [false, 0]
+      let isOver = false
+      let updates = 0
       const writing = (async () => {
         for (; !isOver; await sleep(20)) {
           await writer.query(`update big set k = k + 1, s = uuid() where id = ${randomInt(size)}`).then(

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { karst } from '../../../cli/kit.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, rows, scalar, Testbed, type Row, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 const checksums = (sql: Sql): Promise<Row[]> =>

@@ -17,8 +17,7 @@ import { br, checksums, expectRows, latestLog, localUrl, withSource } from '../b
 import { checkLogTask } from '../br/log-task.js'
 import { checkLocations, checkOutage, checkPermissions, checkProxy, checkSlowLink } from '../br/s3-cases.js'
 import { killAndRestart, metricOf, whileStaging } from '../faults.js'
-import { connectSql, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { checkBrPage } from '../manual/br-page.js'
 
@@ -77,7 +76,8 @@ type Part = (source: Testbed, target: Testbed | undefined, s3: Seaweed) => Promi
 
 /** A full backup and its restore, both under faults, and an incremental backup. */
 const checkFull: Part = async (source, target, s3) => {
-  const [full, changes] = [localUrl(source, 'full'), s3Url(s3, 'changes')]
+  const full = localUrl(source, 'full')
+  const changes = s3Url(s3, 'changes')
   const [atFull, atEnd] = await withSource(source, async sql => {
     const before = await checksums(sql)
     await backUpUnderFaults(source, sql, full)
@@ -114,8 +114,11 @@ const checkFull: Part = async (source, target, s3) => {
 
 /** The backup `txn` has all of TiDB's keys, so a TiDB that starts on its restore finds the tables. The others replace them in turn. */
 const checkKinds: Part = async (source, target, s3) => {
-  const [table, sqlTable] = [localUrl(source, 'table'), localUrl(source, 'sql')]
-  const [db, txn, sqlDb] = [s3Url(s3, 'db'), s3Url(s3, 'txn'), s3Url(s3, 'sql')]
+  const table = localUrl(source, 'table')
+  const sqlTable = localUrl(source, 'sql')
+  const db = s3Url(s3, 'db')
+  const txn = s3Url(s3, 'txn')
+  const sqlDb = s3Url(s3, 'sql')
   const expected = await withSource(source, async sql => {
     await br(source, 'backup', 'txn', '-s', txn)
     await slowBr(source, 1 / 3, 'backup', 'db', '--db', 'shop', '-s', db, '--checksum=true')

@@ -6,8 +6,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { answerTo, Differences, isPushedDown } from '../answers.js'
-import { connectSql, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { inSessions } from '../sessions.js'
 
@@ -127,10 +126,12 @@ export const check: Check = {
       }
 
       const differences = new Differences(true)
-      let [explained, pushed] = [0, 0]
+      let explained = 0
+      let pushed = 0
       await testbed.startCluster({ stores: 1 })
       await runAll(await testbed.startTidb(), folder, queries, async (sql, { place, query }, at) => {
-        const [found, expected] = [await summarize(sql, query), reference[digest(query)]!]
+        const found = await summarize(sql, query)
+        const expected = reference[digest(query)]!
         if (!agree(found, expected)) {
           const cause = causeOf(place, found, expected, await summarize(sql, withoutPushDown(query)))
           differences.add(cause, `${place}: karst ${found}, unistore ${expected}: ${query.slice(0, 600)}`)

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import type { ProcessCluster } from '../../../../src/verify/process-cluster.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, rows, scalar, Testbed, type Row, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 interface Setting {
@@ -134,7 +133,8 @@ const cases: Record<string, (setting: Setting) => Promise<void>> = {
       'select region_id from information_schema.tikv_region_status where table_name = "web"',
     )
     const row = await http('/mvcc/key/test/web/1')
-    const [startTs, hex] = [/"start_ts": (\d+)/.exec(row)?.[1], /"key": "(\w+)"/.exec(row)?.[1]]
+    const startTs = /"start_ts": (\d+)/.exec(row)?.[1]
+    const hex = /"key": "(\w+)"/.exec(row)?.[1]
     const pages: Readonly<Record<string, RegExp>> = {
       '/info/all': /"servers_num": 1/,
       '/ddl/history?limit=1': /create table web/,
@@ -174,14 +174,16 @@ export const check: Check = {
   isDefault: true,
   run: ([only = '']) =>
     Testbed.run(async testbed => {
-      const [cluster, tidb] = [await testbed.startCluster(), await testbed.startTidb()]
+      const cluster = await testbed.startCluster()
+      const tidb = await testbed.startTidb()
       const http = async (path: string): Promise<string> => {
         const response = await fetch(`http://127.0.0.1:${tidb.statusPort}${path}`)
         const text = await response.text()
         assert.ok(response.ok, text)
         return text
       }
-      const [sql, failed] = [await connectSql(tidb), [] as string[]]
+      const sql = await connectSql(tidb)
+      const failed = [] as string[]
       for (const [name, run] of Object.entries(cases).filter(([title]) => title.includes(only))) {
         await run({ sql, cluster, http }).then(
           () => {

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Differences, answerTo } from '../answers.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, rows, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 /** Each column's type, and values that the rows cycle through. */

@@ -7,8 +7,7 @@ import { parseArgs } from 'node:util'
 import { installTidb } from '#scripts/install/tidb.mjs'
 import { untilWhole } from '../../../e2e/kit.js'
 import { killAndRestart, metricOf, whileStaging } from '../faults.js'
-import { connectSql, rows, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, rows, Testbed, type Row, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { runProgram } from '../programs.js'
 
@@ -37,7 +36,8 @@ async function timed(sql: Sql, statement: string): Promise<number> {
 
 /** @param settings  for `[tikv-importer]` and later sections */
 async function lightning(testbed: Testbed, source: string, settings: string, signal?: AbortSignal): Promise<void> {
-  const [config, tidb] = [`${source}.toml`, testbed.servers[0]!]
+  const config = `${source}.toml`
+  const tidb = testbed.servers[0]!
   writeFileSync(
     config,
     `[lightning]\nfile = "${source}.log"\n[mydumper]\ndata-source-dir = "${source}"\n[mydumper.csv]\nheader = false
@@ -68,12 +68,10 @@ async function checkLightning(testbed: Testbed, sql: Sql, count: number): Promis
   await whileStaging(cluster, () => lightning(testbed, whole, slowly), killStore)
   await checkTable(sql, 'whole', count)
 
-  const [resumed, killer] = [
-    await sourceOf('resumed', columns, path => {
-      writeRows(path, count)
-    }),
-    new AbortController(),
-  ]
+  const resumed = await sourceOf('resumed', columns, path => {
+    writeRows(path, count)
+  })
+  const killer = new AbortController()
   await whileStaging(
     cluster,
     () => assert.rejects(lightning(testbed, resumed, slowly, killer.signal), /SIGKILL/),
@@ -121,7 +119,8 @@ export const check: Check = {
       const count = Number(values.rows ?? 20_000)
       process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
       const sql = await connectSql(await testbed.startTidb())
-      const [file, duplicates] = [join(testbed.folder, 'rows.csv'), join(testbed.folder, 'duplicates.csv')]
+      const file = join(testbed.folder, 'rows.csv')
+      const duplicates = join(testbed.folder, 'duplicates.csv')
       writeRows(file, count)
       await sql.query(
         ['imported', 'loaded', 'refused', 'killed'].map(table => `create table ${table} ${columns}`).join(';'),

@@ -10,8 +10,7 @@ import { concatBytes, equalBytes, utf8 } from '../../../../src/common/encoding/b
 import { encodeBytes } from '../../../../src/common/encoding/memcomparable.js'
 import type { PdClient } from '../../../../src/pd/api.js'
 import { clientTls, openConnection } from '../../../../src/client/connect/connection.js'
-import { TestAuthority } from '../../../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../../../src/security/test-authority.js'
 import { noLog } from '../../../../src/runtime/process/logging.js'
 import { untilSettled } from '../../../../src/server/settled.js'
 import { TidbProcess, tidbProgram } from '../../../../src/supervisor/tidb-process.js'
@@ -20,8 +19,7 @@ import { ProcessCluster } from '../../../../src/verify/process-cluster.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { patientElections } from '../../../cli/kit.js'
 import { killAndRestart } from '../faults.js'
-import { connectSql, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { runProgram } from '../programs.js'
 
@@ -95,7 +93,8 @@ function sqlLoad(sql: Sql): { stop(): Promise<number> } {
   const state = { isOver: false, rounds: 0 }
   const running = (async (): Promise<void> => {
     for (; !state.isOver; state.rounds++) {
-      const [from, to] = [1 + (state.rounds % 50), 51 + (state.rounds % 47)]
+      const from = 1 + (state.rounds % 50)
+      const to = 51 + (state.rounds % 47)
       await sql
         .query(`update accounts set n = n + if(id = ${from}, -1, 1) where id in (${from}, ${to})`)
         .catch((error: unknown) => {
@@ -187,7 +186,8 @@ async function run(testbed: Testbed, applications: Application[]): Promise<void>
   const running = [await start('shop'), await start('mail')]
   for (const { output } of running) assert.equal(output.split('\n')[0], 'loaded')
   const tidb = await (await spawnTidb(testbed, v2, ca.filesOf('tidb'))).ready()
-  const [sql, admin] = [await connectSql(tidb), await connectSql(tidb)]
+  const sql = await connectSql(tidb)
+  const admin = await connectSql(tidb)
   const values = Array.from({ length: 100 }, (_, at) => `(${at + 1}, 1000)`).join()
   await sql.query(`create table dropped (id int primary key); insert into dropped values (1); drop table dropped;
     create table accounts (id int primary key, n int); insert into accounts values ${values}`)

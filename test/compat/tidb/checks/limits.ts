@@ -5,8 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, rows, scalar, Testbed, type Row, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 interface Sessions {

@@ -7,8 +7,7 @@ import type { StoreSummary } from '../../../../src/supervisor/node-pages.js'
 import { tidbProgram } from '../../../../src/supervisor/tidb-process.js'
 import { connectTo } from '../../../../src/verify/cluster-access.js'
 import { freePorts } from '../../../../src/verify/free-ports.js'
-import { ProcessCluster } from '../../../../src/verify/process-cluster.js'
-import type { NodeProcess } from '../../../../src/verify/process-cluster.js'
+import { ProcessCluster, type NodeProcess } from '../../../../src/verify/process-cluster.js'
 import { waitFor } from '../../../../src/verify/waiting.js'
 import { readyMsMax } from '../../../e2e/kit.js'
 import { untilGone } from '../../../e2e/node-kit.js'
@@ -63,7 +62,8 @@ export const check: Check = {
       const cluster = (testbed.cluster = await ProcessCluster.start({ folder: testbed.folder, stores: 0 }))
       const connection = (testbed.connection = connectTo(cluster.pdAddresses, 30_000))
       const nodes = (await freePorts(3)).map((port, index): NodeProcess => {
-        const [statusAddress, dataDir] = [`127.0.0.1:${port}`, join(testbed.folder, `node-${index}`)]
+        const statusAddress = `127.0.0.1:${port}`
+        const dataDir = join(testbed.folder, `node-${index}`)
         return {
           kind: 'store',
           index,

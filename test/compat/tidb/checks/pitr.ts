@@ -15,8 +15,15 @@ import type { Check } from '../main.js'
 import { checkSecondRuns } from '../manual/second-runs.js'
 import { keysIn, s3Url } from '../pitr/s3.js'
 import { Site } from '../pitr/site.js'
-import { createTables, expectIngestedIndex, expectPoint, phases, pointAt, withTransfers } from '../pitr/workload.js'
-import type { Point } from '../pitr/workload.js'
+import {
+  createTables,
+  expectIngestedIndex,
+  expectPoint,
+  phases,
+  pointAt,
+  withTransfers,
+  type Point,
+} from '../pitr/workload.js'
 
 const task = ['--task-name', 'pitr']
 const checkpointMsMax = 240_000
@@ -85,7 +92,8 @@ async function restoreWithBr(site: Site, point: Point, log: string, full: string
 }
 
 async function checkBr(s3: Seaweed, folder: string): Promise<void> {
-  const [log, full] = [s3Url(s3, 'log'), `local://${join(folder, 'full')}`]
+  const log = s3Url(s3, 'log')
+  const full = `local://${join(folder, 'full')}`
   let points: Point[] = []
   await Testbed.run(async source => {
     const site = await Site.of(source)

@@ -5,10 +5,15 @@ import type { Warning } from '../../../../src/coprocessor/types/context.js'
 import { knownDifference } from '../../../coprocessor/known-differences.js'
 import { selectMode } from '../../../coprocessor/recordings.js'
 import { answerTo, Differences, isPushedDown, warningsOf } from '../answers.js'
-import { generators, sampleIds, Tables, titleOf } from '../generated-queries/generator.js'
-import type { GeneratedCall, Table } from '../generated-queries/generator.js'
-import { Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import {
+  generators,
+  sampleIds,
+  Tables,
+  titleOf,
+  type GeneratedCall,
+  type Table,
+} from '../generated-queries/generator.js'
+import { Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { inSessions } from '../sessions.js'
 
@@ -100,7 +105,8 @@ class Comparison {
       call.sql.replaceAll(' T ', ` ${source} `),
     )
     if (await isPushedDown(this.sql, pushed!)) this.counts.pushed++
-    const [on, off] = [await outcomeOf(this.sql, pushed!), await outcomeOf(this.sql, local!)]
+    const on = await outcomeOf(this.sql, pushed!)
+    const off = await outcomeOf(this.sql, local!)
     this.counts.rows += table.rows.length
     if (on.text.split(/ ?warning/)[0] !== off.text.split(/ ?warning/)[0])
       this.#differs('SELECT', call, table, 0, on, off)
@@ -130,7 +136,8 @@ class Comparison {
 
   /** TiDB's evaluation of batches and of rows differ in places. Either is right. */
   async #both(pushed: string, local: string): Promise<[on: Outcome, off: Outcome]> {
-    const [on, off] = [await outcomeOf(this.sql, pushed), await outcomeOf(this.sql, local)]
+    const on = await outcomeOf(this.sql, pushed)
+    const off = await outcomeOf(this.sql, local)
     if (on.text === off.text) return [on, off]
     await this.sql.query('set tidb_enable_vectorized_expression = off')
     const byRows = await outcomeOf(this.sql, local)
@@ -161,11 +168,9 @@ export const check: Check = {
         )
         .filter((_, at) => at % Number(every) === 0)
       assert.ok(calls.length > 0, `no generated call matches "${only}"`)
-      const [tables, differences, counts] = [
-        new Tables(),
-        new Differences(true),
-        { rows: 0, inserts: 0, known: 0, calls: 0, pushed: 0 },
-      ]
+      const tables = new Tables()
+      const differences = new Differences(true)
+      const counts = { rows: 0, inserts: 0, known: 0, calls: 0, pushed: 0 }
       await testbed.startCluster({ stores: 1 })
       await inSessions(await testbed.startTidb(), calls, async sql => {
         // A temporary table stays in TiDB's memory, so writing it costs no commit.

@@ -5,8 +5,7 @@ import { parseArgs } from 'node:util'
 import { Testbed } from '../kit.js'
 import type { Check } from '../main.js'
 import { drawScript } from '../random/script.js'
-import { SeedRun } from '../random/seed-run.js'
-import type { Counts } from '../random/seed-run.js'
+import { SeedRun, type Counts } from '../random/seed-run.js'
 import { Site } from '../random/site.js'
 
 const options = {

@@ -4,20 +4,25 @@ import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import type { Warning } from '../../../../src/coprocessor/types/context.js'
 import { FieldFlag, fieldType, kindOf } from '../../../../src/coprocessor/types/field-type.js'
-import { recordingsFolder, selectMode } from '../../../coprocessor/recordings.js'
-import type {
-  RecordedCall,
-  RecordedCase,
-  RecordedOutcome,
-  RecordedProblem,
-  Recording,
+import {
+  recordingsFolder,
+  selectMode,
+  type RecordedCall,
+  type RecordedCase,
+  type RecordedOutcome,
+  type RecordedProblem,
+  type Recording,
 } from '../../../coprocessor/recordings.js'
-import { answerTo, warningsOf } from '../answers.js'
-import type { Answer } from '../answers.js'
-import { generators, sampleIds, Tables, titleOf } from '../generated-queries/generator.js'
-import type { GeneratedCall, Table } from '../generated-queries/generator.js'
-import { connectSql, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { answerTo, warningsOf, type Answer } from '../answers.js'
+import {
+  generators,
+  sampleIds,
+  Tables,
+  titleOf,
+  type GeneratedCall,
+  type Table,
+} from '../generated-queries/generator.js'
+import { connectSql, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 const options = { cases: { type: 'string', default: '40' } } as const
@@ -36,7 +41,8 @@ async function strictly(sql: Sql, statement: string): Promise<Answer> {
 async function outcomeOf(sql: Sql, expression: string, source: string): Promise<RecordedOutcome> {
   const { rows, error } = await answerTo(sql, `select ${expression} ${source}`)
   if (error !== undefined) return { error: problemOf(error) }
-  const [value, warnings] = [rows[0]![0]!, (await warningsOf(sql)).map(problemOf)]
+  const value = rows[0]![0]!
+  const warnings = (await warningsOf(sql)).map(problemOf)
   if (warnings.length === 0) return { value }
   const strict = await strictly(sql, `insert into sink select (${expression}) is null ${source}`)
   return { value, warnings, strictError: strict.error?.code ?? 0 }
@@ -92,7 +98,8 @@ export const check: Check = {
         positionals: [only],
       } = parseArgs({ args, options, allowPositionals: true })
       const tidb = await testbed.startUnistore()
-      const [sql, batches] = [await connectSql(tidb), await connectSql(tidb)]
+      const sql = await connectSql(tidb)
+      const batches = await connectSql(tidb)
       for (const session of [sql, batches]) await session.query('create temporary table sink (v int)')
       await sql.query('set tidb_enable_vectorized_expression = off')
       const tables = new Tables()

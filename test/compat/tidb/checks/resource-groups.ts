@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { pdLeader } from '../faults.js'
-import { connectSql, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 /** Low enough that a small, busy machine can exceed it several times. */
@@ -42,7 +41,8 @@ class Load {
 
   /** @returns the group's request units a second while `work` runs. Rejects if a statement has failed. */
   async rate(what: string, work: Promise<unknown>): Promise<number> {
-    const [before, startMs] = [[...this.#units], performance.now()]
+    const before = [...this.#units]
+    const startMs = performance.now()
     await Promise.race([work, this.#running])
     const rates = this.#units.map((units, at) => (1_000 * (units - before[at]!)) / (performance.now() - startMs))
     const rate = rates[0]! + rates[1]!

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
-import { connectSql, rows, scalar, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, rows, scalar, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 
 const countUp = (count: number): string =>

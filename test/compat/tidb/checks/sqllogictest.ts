@@ -4,11 +4,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { answerTo, Differences, isPushedDown } from '../answers.js'
-import { connectSql, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
-import { recordsOf, resultOf } from '../sqllogictest-format.js'
-import type { TestRecord } from '../sqllogictest-format.js'
+import { recordsOf, resultOf, type TestRecord } from '../sqllogictest-format.js'
 
 const options = {
   only: { type: 'string', default: '' },
@@ -22,7 +20,8 @@ async function run(sql: Sql, record: TestRecord): Promise<string | undefined> {
   const { rows, error } = await answerTo(sql, record.sql)
   if (record.header[1] === 'error') return error === undefined ? 'no error' : undefined
   if (error !== undefined) return `error ${error.code} ${error.message}`
-  const [found, expected] = [resultOf(rows, record), record.expected.join(' ')]
+  const found = resultOf(rows, record)
+  const expected = record.expected.join(' ')
   return record.header[0] === 'statement' || found === expected ? undefined : `${found} instead of ${expected}`
 }
 

@@ -4,8 +4,7 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isolateProcess } from '../../../backup/s3-server.js'
 import { runBank } from '../bank.js'
-import { connectSql, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, Testbed, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { checkChangeFeedPage } from '../manual/change-feed-page.js'
 import { checkChangeFeedWithTls } from '../manual/change-feed-tls.js'
@@ -31,13 +30,16 @@ async function keepVersions(sql: Sql): Promise<void> {
 /** The target is a karst cluster, because unistore's compactions lose old versions, which looks like a fault of the feed. */
 async function replicate(testbed: Testbed, other: Testbed, ticdc: TicdcServer, seconds: number): Promise<void> {
   await other.startCluster({ stores: 1 })
-  const [tidb, standby] = [testbed.servers[0]!, await other.startTidb()]
-  const [source, target] = [await connectSql(tidb), await connectSql(standby)]
+  const tidb = testbed.servers[0]!
+  const standby = await other.startTidb()
+  const source = await connectSql(tidb)
+  const target = await connectSql(standby)
   await Promise.all([source, target].map(keepVersions))
   const config = `enable-sync-point = true\nsync-point-interval = "${syncPointSeconds}s"\n`
   await ticdc.create(changefeed, `mysql://root@127.0.0.1:${standby.port}/`, config)
   await createTables(source)
-  let [firstTs, lastTs] = [0n, 0n]
+  let firstTs = 0n
+  let lastTs = 0n
   const underFaults = async (transfers: () => Promise<unknown>): Promise<void> => {
     firstTs = await currentTs(source)
     await withDisruption(testbed, ticdc, changefeed, () => new Workload(tidb).run(transfers()))

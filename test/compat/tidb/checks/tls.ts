@@ -4,8 +4,7 @@ import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { packageRoot } from '#package'
-import { TestAuthority } from '../../../../src/security/test-authority.js'
-import type { CertificateFiles } from '../../../../src/security/test-authority.js'
+import { TestAuthority, type CertificateFiles } from '../../../../src/security/test-authority.js'
 import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { freePorts } from '../../../../src/verify/free-ports.js'
 import type { ProcessCluster } from '../../../../src/verify/process-cluster.js'
@@ -48,7 +47,8 @@ async function checkRotation(tidb: TidbProcess, cluster: ProcessCluster, ca: Tes
       await sql.end()
     }),
   )
-  const [next, live] = [await ca.issue('next', { commonName: 'node', days: 30 }), ca.filesOf('node')]
+  const next = await ca.issue('next', { commonName: 'node', days: 30 })
+  const live = ca.filesOf('node')
   for (const part of ['certPath', 'keyPath'] as const) copyFileSync(next[part], live[part])
   const rotated = Promise.all(
     cluster.nodes.map(node =>

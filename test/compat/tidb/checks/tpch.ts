@@ -3,8 +3,7 @@ import { createReadStream, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { goTpcFolder } from '../go-tpc.js'
-import { connectSql, rows, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, rows, Testbed, type Row, type Sql } from '../kit.js'
 import type { Check } from '../main.js'
 import { runProgram } from '../programs.js'
 
@@ -47,10 +46,8 @@ export const check: Check = {
       assert.equal(queries.length, 22)
       await generateRows(testbed.folder, scale)
       await testbed.startCluster({ stores: 1 })
-      const [karst, reference] = [
-        await connectSql(await testbed.startTidb()),
-        await connectSql(await testbed.startUnistore()),
-      ]
+      const karst = await connectSql(await testbed.startTidb())
+      const reference = await connectSql(await testbed.startUnistore())
       for (const sql of [karst, reference])
         await load(sql, testbed.folder, readFileSync(join(source, 'ddl.go'), 'utf8'))
       const different: string[] = []

@@ -1,7 +1,6 @@
 /** Every column type in every kind of expression. TiDB adds casts and converts constants, so these calls are not recorded. */
 import { MysqlType, fieldType } from '../../../../src/coprocessor/types/field-type.js'
-import { domain } from './generator.js'
-import type { GeneratedCall } from './generator.js'
+import { domain, type GeneratedCall } from './generator.js'
 
 const columns = Object.entries({
   tinyint: '1|-128|0|127',

@@ -1,9 +1,7 @@
 /** Describes calls over edge values. Every other file of this folder that exports `calls` is a generator. */
 import { readdirSync } from 'node:fs'
-import { MysqlType, fieldType } from '../../../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../../../src/coprocessor/types/field-type.js'
-import { rows } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { MysqlType, fieldType, type FieldType } from '../../../../src/coprocessor/types/field-type.js'
+import { rows, type Row, type Sql } from '../kit.js'
 
 /** A column type and its edge values. NULL is added to them. */
 export interface Domain {

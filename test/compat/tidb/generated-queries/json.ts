@@ -1,7 +1,5 @@
-import { FieldFlag, MysqlType, fieldType } from '../../../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../../../src/coprocessor/types/field-type.js'
-import { call, decimals, domain, ints, reals, texts } from './generator.js'
-import type { Domain, GeneratedCall } from './generator.js'
+import { FieldFlag, MysqlType, fieldType, type FieldType } from '../../../../src/coprocessor/types/field-type.js'
+import { call, decimals, domain, ints, reals, texts, type Domain, type GeneratedCall } from './generator.js'
 
 const documents = (values: string): Domain => domain('json', fieldType(MysqlType.json), values)
 const containers = '[]|{}|[1,[2,3],{"a":null}]|{"a":{"a":[1,2]},"b":true}|{"a":null,"c":1}'

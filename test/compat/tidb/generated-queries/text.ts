@@ -1,6 +1,5 @@
 import { MysqlType, fieldType } from '../../../../src/coprocessor/types/field-type.js'
-import { call, domain, ints, reals, texts } from './generator.js'
-import type { GeneratedCall } from './generator.js'
+import { call, domain, ints, reals, texts, type GeneratedCall } from './generator.js'
 
 const samples = '|a| Ab |aaa|ßé中😀x|ǅıİſ|a\nb|\ta\t|a\0'
 const text = texts(samples)

@@ -1,7 +1,5 @@
-import { FieldFlag, MysqlType, fieldType } from '../../../../src/coprocessor/types/field-type.js'
-import type { FieldType } from '../../../../src/coprocessor/types/field-type.js'
-import { call, decimals, domain, ints, reals, texts } from './generator.js'
-import type { Domain, GeneratedCall } from './generator.js'
+import { FieldFlag, MysqlType, fieldType, type FieldType } from '../../../../src/coprocessor/types/field-type.js'
+import { call, decimals, domain, ints, reals, texts, type Domain, type GeneratedCall } from './generator.js'
 
 const date = domain(
   'date',

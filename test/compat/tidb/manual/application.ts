@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { sleep } from '../../../../src/verify/waiting.js'
-import { connectSql, rows } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, rows, type Sql } from '../kit.js'
 import { createShop, tables } from './migration-steps.js'
 
 const lanes = 4

@@ -1,8 +1,7 @@
 /** The commands of docs/tidb/br.md. The check `pitr` runs those of `br log`, which cannot run beside a continuous backup. */
 import assert from 'node:assert/strict'
 import { connectSql, Testbed } from '../kit.js'
-import { contentsOf, expectLogged, namesOf, onStage, shellFor, startSmall } from './stage.js'
-import type { Stage } from './stage.js'
+import { contentsOf, expectLogged, namesOf, onStage, shellFor, startSmall, type Stage } from './stage.js'
 
 const page = 'tidb/br.md'
 export const beside = 'Beside a log backup or a changefeed'
@@ -16,7 +15,8 @@ async function importAndRestore(stage: Stage): Promise<void> {
   await shell.run("printf '7,70\\n8,80\\n' > /data/orders.csv")
   await assert.rejects(shell.block(page, beside, 0, { ' WITH DISABLE_PRECHECK': '' }), /PiTR log streaming task/)
   await shell.block(page, beside, 0)
-  const [imported, importedTs] = [await contentsOf(sql), await source.connection!.pd.tso(1)]
+  const imported = await contentsOf(sql)
+  const importedTs = await source.connection!.pd.tso(1)
   assert.equal(imported['orders']!.join(' '), '7,70 8,80')
 
   await sql.query('drop table shop.orders')

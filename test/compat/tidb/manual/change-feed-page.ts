@@ -7,8 +7,7 @@ import { freePorts } from '../../../../src/verify/free-ports.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { karstProcess } from '../../../cli/kit.js'
 import { PageShell } from '../../../docs/page-shell.js'
-import { connectSql, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, Testbed, type Sql } from '../kit.js'
 import { beside } from './br-page.js'
 import {
   allowOldReads,
@@ -20,8 +19,8 @@ import {
   restoreInto,
   shellFor,
   startSmall,
+  type Stage,
 } from './stage.js'
-import type { Stage } from './stage.js'
 
 const page = 'tidb/change-feed.md'
 const imports = 'Imports and restores'

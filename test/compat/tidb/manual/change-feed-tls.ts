@@ -6,8 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { TestAuthority } from '../../../../src/security/test-authority.js'
 import { freePorts } from '../../../../src/verify/free-ports.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
-import { connectSql } from '../kit.js'
-import type { Testbed } from '../kit.js'
+import { connectSql, type Testbed } from '../kit.js'
 import { startTlsCluster, startTlsTidb } from '../tls-cluster.js'
 import { contentsOf, namesOf, shellFor } from './stage.js'
 
@@ -15,7 +14,8 @@ const page = 'tidb/change-feed.md'
 
 export async function checkChangeFeedWithTls(source: Testbed, cdc: string): Promise<void> {
   const ca = await new TestAuthority(join(source.folder, 'tls')).create()
-  const [node, tidb] = [await ca.issue('node-1'), await ca.issue('tidb')]
+  const node = await ca.issue('node-1')
+  const tidb = await ca.issue('tidb')
   await startTlsCluster(source, {
     stores: 1,
     node,

@@ -1,11 +1,9 @@
 /** The commands of docs/tidb/migration.md, between two karst clusters: first with BR alone, and then with a changefeed, there and back. */
 import assert from 'node:assert/strict'
 import { PageShell } from '../../../docs/page-shell.js'
-import { connectSql, Testbed } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, Testbed, type Sql } from '../kit.js'
 import { copyData, createShop, page, reopen, tables, withTicdc } from './migration-steps.js'
-import { contentsOf, namesOf, onStage, shellFor, startSmall } from './stage.js'
-import type { Stage } from './stage.js'
+import { contentsOf, namesOf, onStage, shellFor, startSmall, type Stage } from './stage.js'
 
 /** Fails with a duplicate key if a counter has gone back. */
 async function write(sql: Sql): Promise<void> {

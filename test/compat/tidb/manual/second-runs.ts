@@ -10,12 +10,12 @@ import type { PageShell } from '../../../docs/page-shell.js'
 import { Ledger } from '../../../e2e/ledger.js'
 import { connectSql, scalar, Testbed } from '../kit.js'
 import { logSections, secondRun } from './br-page.js'
-import { contentsOf, namesOf, shellFor, startSmall } from './stage.js'
-import type { Contents } from './stage.js'
+import { contentsOf, namesOf, shellFor, startSmall, type Contents } from './stage.js'
 
 const page = 'tidb/br.md'
 const [logging, secondRuns] = logSections
-const [firstTime, secondTime] = ['2027-01-05 14:03:07+0100', '2027-01-05 15:00:00+0100']
+const firstTime = '2027-01-05 14:03:07+0100'
+const secondTime = '2027-01-05 15:00:00+0100'
 const largeId = (1n << 63n) + 12_345n
 
 interface Log {

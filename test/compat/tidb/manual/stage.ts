@@ -5,8 +5,7 @@ import { installTidb } from '#scripts/install/tidb.mjs'
 import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
 import { PageShell } from '../../../docs/page-shell.js'
 import { expectEntries, Ledger } from '../../../e2e/ledger.js'
-import { connectSql, rows, Testbed } from '../kit.js'
-import type { Row, Sql } from '../kit.js'
+import { connectSql, rows, Testbed, type Row, type Sql } from '../kit.js'
 import { runProgram } from '../programs.js'
 
 export type Contents = Readonly<Record<string, readonly Row[]>>

@@ -3,8 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { installTidb } from '#scripts/install/tidb.mjs'
 import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
-import { connectSql, scalar } from '../kit.js'
-import type { Testbed } from '../kit.js'
+import { connectSql, scalar, type Testbed } from '../kit.js'
 import { runProgram } from '../programs.js'
 
 /** BR retries some failures for ever. */

@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
-import { connectSql, rows, scalar } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, rows, scalar, type Sql } from '../kit.js'
 
 const accounts = 100
 const opening = 1_000
@@ -48,7 +47,9 @@ export async function withTransfers<T>(tidb: TidbProcess, work: () => Promise<T>
   const session = async (mode: string): Promise<void> => {
     const sql = await connectSql(tidb, 'shop')
     while (!over.signal.aborted) {
-      const [payer, payee, amount] = [randomInt(accounts), randomInt(accounts), randomInt(1, 50)]
+      const payer = randomInt(accounts)
+      const payee = randomInt(accounts)
+      const amount = randomInt(1, 50)
       await sql
         .query(`begin ${mode}; update accounts set n = n - ${amount}, body = random_bytes(${10 * amount}) where id = ${payer};
           update accounts set n = n + ${amount} where id = ${payee}; insert into transfers (n) values (${amount}); commit`)

@@ -1,7 +1,6 @@
 /** Draws queries whose result does not depend on the plan, and the session variables with which they run. */
 import type { SimRandom } from '../../../../src/sim/random.js'
-import { drawRange } from './tables.js'
-import type { Table } from './tables.js'
+import { drawRange, type Table } from './tables.js'
 
 export interface Query {
   /** Its columns are named c0, c1 and so on. */

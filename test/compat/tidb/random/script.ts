@@ -1,7 +1,6 @@
 /** Draws the steps of a seed. They depend on nothing but the seed. */
 import { SimRandom } from '../../../../src/sim/random.js'
-import { drawQuery, drawVariables } from './queries.js'
-import type { Query } from './queries.js'
+import { drawQuery, drawVariables, type Query } from './queries.js'
 import {
   createText,
   drawInsert,
@@ -11,8 +10,8 @@ import {
   drawWrite,
   indexChoices,
   indexText,
+  type Table,
 } from './tables.js'
-import type { Table } from './tables.js'
 
 /** `holder` keeps a pessimistic transaction open, and `writer` commits each statement. */
 export type Writer = 'writer' | 'holder'
@@ -46,7 +45,8 @@ export interface Script {
   readonly steps: readonly Step[]
 }
 
-const [changeCount, queryCount] = [9, 2]
+const changeCount = 9
+const queryCount = 2
 
 class ScriptMaker {
   readonly steps: Step[] = []
@@ -88,7 +88,8 @@ class ScriptMaker {
   }
 
   #change(at: number): void {
-    const [random, table] = [this.#random, this.tables[at]!]
+    const random = this.#random
+    const table = this.tables[at]!
     const kind = random.float()
     // The open transaction has every third id to itself, so that no statement waits for a lock.
     if (kind < 0.4)

@@ -1,8 +1,7 @@
 /** Compares the database `test` of a changefeed's source and target. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { rows } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { rows, type Sql } from '../kit.js'
 
 const tablesOf = async (sql: Sql): Promise<string[]> => (await rows(sql, 'show tables')).map(([name]) => name!)
 

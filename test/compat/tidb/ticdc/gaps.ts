@@ -6,8 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ts } from '../../../../src/common/ids.js'
 import { patienceMs, waitFor } from '../../../../src/verify/waiting.js'
 import { karstProcess } from '../../../cli/kit.js'
-import { rows, scalar } from '../kit.js'
-import type { Sql, Testbed } from '../kit.js'
+import { rows, scalar, type Sql, type Testbed } from '../kit.js'
 import type { ChangefeedStatus, TicdcServer } from './server.js'
 
 export const currentTs = async (sql: Sql): Promise<bigint> => {

@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes, randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { TidbProcess } from '../../../../src/supervisor/tidb-process.js'
-import { connectSql, rows } from '../kit.js'
-import type { Sql } from '../kit.js'
+import { connectSql, rows, type Sql } from '../kit.js'
 
 const largeRows = 30_000
 const wideColumns = Array.from({ length: 300 }, (_, at) => `c${at}`)
@@ -23,7 +22,9 @@ export async function createTables(sql: Sql): Promise<void> {
 }
 
 function changeNote(sql: Sql): Promise<unknown> {
-  const [name, other, code] = [`note-${randomInt(60)}`, `note-${randomInt(60)}`, randomInt(200)]
+  const name = `note-${randomInt(60)}`
+  const other = `note-${randomInt(60)}`
+  const code = randomInt(200)
   const body = randomBytes(bodyBytes[randomInt(bodyBytes.length)]!)
   switch (randomInt(5)) {
     case 0:

@@ -1,11 +1,9 @@
 /** Changes of members: who goes, goes for ever, so nobody else may forget why. */
 import t from 'tap'
 import { peerId, regionId, storeId } from '../../../../src/common/ids.js'
-import { isJoint } from '../../../../src/common/cluster/region.js'
-import type { PeerRef, Region } from '../../../../src/common/cluster/region.js'
+import { isJoint, type PeerRef, type Region } from '../../../../src/common/cluster/region.js'
 import type { Operator } from '../../../../src/wire/messages.js'
-import { StoreCluster } from '../../kit.js'
-import type { Machine } from '../../kit.js'
+import { StoreCluster, type Machine } from '../../kit.js'
 import { rounds } from '../../../long.js'
 
 const onStore = (region: Region, store: number): PeerRef => region.peers.find(one => one.storeId === store)!

@@ -3,8 +3,7 @@ import t from 'tap'
 import { emptyBytes, utf8 } from '../../../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../../../src/common/ids.js'
 import type { Epoch, Region } from '../../../../src/common/cluster/region.js'
-import { EntryType } from '../../../../src/raft/types.js'
-import type { Entry } from '../../../../src/raft/types.js'
+import { EntryType, type Entry } from '../../../../src/raft/types.js'
 import { readEntryHeader } from '../../../../src/store/replica/apply/entry.js'
 import {
   decodeMergeFacts,
@@ -17,8 +16,8 @@ import {
   noMerges,
   prepareOf,
   takingFacts,
+  type MergeFacts,
 } from '../../../../src/store/replica/apply/merge-records.js'
-import type { MergeFacts } from '../../../../src/store/replica/apply/merge-records.js'
 import {
   isAttempt,
   mergeOutcome,
@@ -26,8 +25,8 @@ import {
   reshaped,
   takes,
   unequalText,
+  type Shaped,
 } from '../../../../src/store/replica/apply/merge-rules.js'
-import type { Shaped } from '../../../../src/store/replica/apply/merge-rules.js'
 
 const peers = (first: number): Region['peers'] =>
   [1, 2, 3].map(store => ({ peerId: peerId(first + store), storeId: storeId(store), role: 'voter' as const }))

@@ -8,10 +8,8 @@ import { BatchOp, Cf } from '../../../../src/engine/api.js'
 import { BatchWriter } from '../../../../src/engine/batch-writer.js'
 import { EntryType } from '../../../../src/raft/types.js'
 import { decodeCasResult } from '../../../../src/rawkv/evaluator.js'
-import { Applier, visibleState } from '../../../../src/store/replica/apply/applier.js'
-import type { ApplierPorts } from '../../../../src/store/replica/apply/applier.js'
-import type { Machine } from '../../kit.js'
-import { StoreCluster, stored, swap } from '../../kit.js'
+import { Applier, visibleState, type ApplierPorts } from '../../../../src/store/replica/apply/applier.js'
+import { type Machine, StoreCluster, stored, swap } from '../../kit.js'
 
 // Two indexes of a replica: what was handed to the engine, and what the engine has. These engines stop applying when told.
 

@@ -2,8 +2,7 @@ import t from 'tap'
 import { logIndex, term } from '../../../../src/common/ids.js'
 import type { ServerError } from '../../../../src/common/errors.js'
 import { PendingProposals } from '../../../../src/store/replica/propose/proposals.js'
-import { WriteLedger } from '../../../../src/store/replica/propose/write-ledger.js'
-import type { WriteDone } from '../../../../src/store/replica/propose/write-ledger.js'
+import { WriteLedger, type WriteDone } from '../../../../src/store/replica/propose/write-ledger.js'
 
 const stale: ServerError = { kind: 'StaleCommand' }
 
