@@ -284,7 +284,6 @@ const overload: Scenario = {
 const stress: readonly Scenario[] = [
   overload,
   {
-  {
     name: 'soak',
     about: 'TPC-C through TiDB on three nodes with TLS; fails unless memory, open files and p99 stay level',
     takes: 'minutes warehouses in-flight',
