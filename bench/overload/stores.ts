@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { toHex } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { newFolder, type Bench } from '../harness/bench.js'
+import { BenchError } from '../harness/figures.js'
 import { openCpuCaps, pinToCores } from '../scale-out/cpu-caps.js'
 import { KarstCluster, patientElections, unsplit, type ClusterPlan } from '../systems/karst-cluster.js'
 import { callPd } from '../systems/pd-http.js'
@@ -104,9 +105,10 @@ export async function startCappedTikv(bench: Bench, row: OverloadRow): Promise<S
     .slice(1)
     .map(key => Buffer.from(key))
   await spreadLeaders(address, bench.signal)
-  await callPd(address, 'regions/split', {
+  const split = (await callPd(address, 'regions/split', {
     split_keys: keys.map(key => toHex(row.name === 'txn' ? encodeBytes(key) : key)),
-  })
+  })) as { readonly 'processed-percentage': number }
+  if (split['processed-percentage'] < 100) throw new BenchError(`PD did not split the keys: ${JSON.stringify(split)}`)
   await spreadLeaders(address, bench.signal)
   await callPd(address, 'schedulers/all', { delay: pausedSeconds })
   const slow: Stores['slow'] = factor => caps.set(pids, factor && factor * row.cap)

@@ -143,15 +143,15 @@ export const statements: readonly Statement[] = [
   },
 ]
 
-/** For the table of large-table.ts, before anything writes to it: `k` has each value from 1 to `records` once. */
+/** For the table of large-table.ts. sysbench's overwrites change the sum, but keep the number of rows. */
 export const sumStatement: Statement = {
   name: 'sum',
-  about: 'select sum(k) from t, without its index',
+  about: 'select sum(k), count(*) from t, without its index',
   title: 'SUM over the table',
   data: 'sysbench',
   inFlight: 1,
   run: (session, { records }) =>
-    expectRows(1, session, 'select sum(k) s from sbtest1 use index () having s = ?', (records * (records + 1)) / 2),
+    expectRows(1, session, 'select sum(k), count(*) n from sbtest1 use index () having n = ?', records),
 }
 
 export const findStatement = (name: string): Statement | undefined =>

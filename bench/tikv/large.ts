@@ -1,13 +1,11 @@
 /** What the `-large` rows need: stores that have been overwritten, and disks that miss. */
-import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { newFolder, settingsOf, type Bench } from '../harness/bench.js'
 import { succeeded } from '../harness/figures.js'
 import { ModelledDisk } from '../harness/modelled-disk.js'
 import { dropPageCache } from '../harness/page-cache.js'
-import { temporaryFolder } from '../harness/processes.js'
 import type { Cell } from '../harness/subject.js'
-import { findWorkload, isTxn, sqlWorkload } from '../workloads/workloads.js'
+import { findWorkload, isTxn, sqlWorkload, txnWrite } from '../workloads/workloads.js'
 import { modelledDiskMicros, type TikvRow } from './rows.js'
 import type { Servers, ServersPlan } from './servers.js'
 import type { Side } from './sides.js'
@@ -17,16 +15,19 @@ const sliceSecondsMax = 30
 /** The modelled page cache keeps a block for so long, which serves only the read that has missed it. */
 const keptMicros = 20_000
 
-const writesOf = ({ client, work }: TikvRow): string =>
-  client !== 'client-go' ? 'oltp_read_write' : isTxn(work) ? 'txn-write-2' : 'put'
+const writes = {
+  raw: { work: findWorkload('put')!, inFlight: 64, rate: 0 },
+  txn: { work: txnWrite, inFlight: 64, rate: 0 },
+  sql: { work: sqlWorkload('oltp_read_write'), inFlight: 16, rate: 0 },
+}
+
+const writesOf = ({ client, work }: TikvRow): Cell =>
+  client !== 'client-go' ? writes.sql : isTxn(work) ? writes.txn : writes.raw
 
 /** Writes at random keys for `--minutes`, to each kind of data that the rows have. Nothing is compacted by hand afterwards. */
 export async function overwrite(bench: Bench, rows: readonly TikvRow[], { drivers }: Side): Promise<void> {
   const settings = settingsOf(bench)
-  const cells = [...new Set(rows.map(writesOf))].map((name): Cell => {
-    const work = findWorkload(name)
-    return { work: work ?? sqlWorkload(name), inFlight: work === undefined ? 16 : 64, rate: 0 }
-  })
+  const cells = [...new Set(rows.map(writesOf))]
   for (let left = 60 * bench.options.minutes; left > 0; left -= sliceSecondsMax) {
     const slice = { ...settings, seconds: Math.min(left, sliceSecondsMax), seed: settings.seed - left }
     const run = (cell: Cell): Promise<unknown> =>
@@ -41,9 +42,6 @@ export async function overwrite(bench: Bench, rows: readonly TikvRow[], { driver
 /** @returns the variables that put the stores on a modelled disk, which is off until its row begins */
 export function newDisk(bench: Bench): Record<string, string> {
   const folder = newFolder(bench, 'disk')
-  mkdirSync(folder, { recursive: true })
-  const files = temporaryFolder(folder)
-  bench.teardown(() => files.remove())
   return { ...ModelledDisk.environmentIn(folder), KARST_DISK_FAULT: 'real', KARST_DISK_KEEP_MICROS: String(keptMicros) }
 }
 

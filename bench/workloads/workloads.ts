@@ -97,6 +97,12 @@ export const txnGet: Workload = {
   make: txns('point', neighbours(1)),
 }
 
+export const txnWrite: Workload = {
+  name: 'txn-write-2',
+  about: 'transactions that write 2 adjacent keys without reading',
+  make: txns('write', neighbours(2)),
+}
+
 /** A workload of sysbench or go-tpc. Only its name is used. */
 export const sqlWorkload = (name: string): Workload => ({
   name,

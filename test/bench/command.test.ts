@@ -48,7 +48,7 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/bytes from 8 to/, 'put', '--value-bytes', '1g'],
     [/tikv, postgres, tls, snapshot, or the folder of another checkout/, 'put', '--vs', 'redis'],
     [/host:port of a PD member/, 'put', '--pd', 'localhost'],
-    [/typescript, go/, 'put', '--client', 'java'],
+    [/typescript or go/, 'put', '--client', 'java'],
     [/failover cannot be combined with other workloads/, 'failover', 'put'],
     [/unknown row put; choose from pd-restart/, 'geo', 'put'],
     [/unknown row put; choose from import gc/, 'shape', 'put'],
@@ -128,9 +128,9 @@ t.test('a scenario has its own help, with its rows, options and defaults', async
   const { said } = await refusal('overload', '--open-loop', '--help')
   for (const words of [
     /^Usage: karst bench overload --open-loop/,
-    /^ {2}scan +push-down/m,
-    /--seconds .*default: 30\)/,
-    /--parallel/,
+    /^ {2}txn +transactions/m,
+    /--seconds .*default: 12\)/,
+    /--deadlines/,
   ])
     t.match(said, words)
   t.notMatch(said, /--warehouses/)

@@ -52,19 +52,18 @@ t.test('a statement fails on the wrong number of rows', async t => {
     await t.rejects(one.run({ run: () => Promise.resolve(0) }, context), /expected \d+ rows, got 0/, one.title)
 })
 
-t.test("the large table has sysbench's rows, and the sum that its statement expects", async t => {
+t.test("the large table has sysbench's rows, as many as its statement expects", async t => {
   const records = 10_050
   const lines = [...csvOf(records, 1)].join('').trimEnd().split('\n')
   const shape = /^\d+,\d+,(\d{11}-){9}\d{11},(\d{11}-){4}\d{11}$/
   t.equal(lines.filter((line, at) => shape.test(line) && line.startsWith(`${at + 1},`)).length, records)
-  const sum = lines.reduce((total, line) => total + Number(line.split(',')[1]), 0)
   const sumWith = (found: number): Promise<void> =>
     findStatement('sum')!.run(
       { run: (_sql, expected) => Promise.resolve(Number(expected === found)) },
       { rng: new Rng(1), records },
     )
-  await t.resolves(sumWith(sum))
-  await t.rejects(sumWith(sum - 1), /expected 1 rows, got 0/)
+  await t.resolves(sumWith(records))
+  await t.rejects(sumWith(records - 1), /expected 1 rows, got 0/)
 })
 
 t.test('the queue inserts behind its deleted rows, in ascending order', async t => {

@@ -4,8 +4,10 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import type { Bench } from '../../bench/harness/bench.js'
 import { folder } from '../../bench/harness/cli-service.js'
 import type { Measurement } from '../../bench/harness/report.js'
+import type { Driver } from '../../bench/harness/subject.js'
 import { hasCommand } from '../../bench/harness/tools.js'
 import { trendsOf, type Sample } from '../../bench/soak/level.js'
 import { drawOperations } from '../../bench/systems/go-load.js'
@@ -13,9 +15,11 @@ import { prefixOf } from '../../bench/systems/grpc-system.js'
 import { readSysbench } from '../../bench/systems/tidb-system.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
 import { redraw } from '../../bench/tikv/chart-files.js'
+import { overwrite } from '../../bench/tikv/large.js'
 import { evenOut } from '../../bench/tikv/leaders.js'
 import { findTikvRow, loadOf } from '../../bench/tikv/rows.js'
 import { cacheSettings } from '../../bench/tikv/servers.js'
+import type { Side } from '../../bench/tikv/sides.js'
 import { besideTableOf, checkoutOutcomeOf, checkoutTableOf, outcomeOf } from '../../bench/tikv/table.js'
 import { watchUsage } from '../../bench/tikv/usage.js'
 import { keyDigits, type TxnOperation } from '../../bench/workloads/workloads.js'
@@ -143,6 +147,22 @@ t.test('a run on many records has more operations than a client can finish', asy
   const operations = drawOperations({ work, inFlight: 1, rate: 0 }, run)
   t.has(operations[0], { does: 'scan', rows: 20 })
   t.ok(new Set(operations.map(({ keys }) => keys[0])).size > 110_000)
+})
+
+t.test('the large rows overwrite each kind of their keys, in slices', async t => {
+  const runs: string[] = []
+  const driver: Partial<Driver> = {
+    skips: () => undefined,
+    run: async (cell, settings) => {
+      const { does, keys } = drawOperations(cell, settings)[0]!
+      runs.push(`${does} ${keys.length} for ${settings.seconds}`)
+      return measured('karst', 1, 1)
+    },
+  }
+  const rows = ['get-large', 'txn-get-large', 'put-large'].map(name => findTikvRow(name)!)
+  const bench = { options: { minutes: 0.75, records: 100, seed: 1 } } as Bench
+  await overwrite(bench, rows, { drivers: [driver] } as unknown as Side)
+  t.strictSame(runs, ['write 1 for 30', 'write 2 for 30', 'write 1 for 15', 'write 2 for 15'])
 })
 
 t.test('region boundaries have eight bytes and ascend, also for 10,000 regions', async t => {
