@@ -6,7 +6,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { packageRoot } from './install/package-root.mjs'
 import { checkImports } from './lint/imports.mjs'
-import { ownPlants, readPlants } from './plants.mjs'
+import { ownPlants, readPlants } from './injected-bugs.mjs'
 
 const root = resolve(process.argv[2] ?? packageRoot)
 const readmeLinesMax = 79
@@ -38,7 +38,7 @@ for (const folder of files('src/*/')) if (!existsSync(join(root, folder, 'README
 limitLines('src/*/README.md', readmeLinesMax)
 limitLines('native/**/*.{cc,h}', nativeLinesMax)
 forbidText('native/**/*.{cc,h}', /->NewIterator\(/, 'native/engine/checked_iterator.cc', 'use NewCheckedIterator')
-forbidText('src/**/*.{ts,tsx}', /plant(s|ed)?\b/i, 'src/sim/injected-bugs.ts', 'injected bugs belong in test/plants')
+forbidText('src/**/*.{ts,tsx}', /injected_?bug|plant(s|ed)?\b/i, 'src/sim/injected-bugs.ts', 'injected bugs belong in test/injected-bugs')
 // A change to a line that an injected bug replaces must update that bug's file.
 for (const { path, mistakes } of readPlants(ownPlants)) for (const text of mistakes) findings.push(`${relative(root, path)}: ${text}`)
 

@@ -1,4 +1,4 @@
-/** `karst sim --plant`: runs a build of the simulator that contains bugs from test/plants. The bugs themselves stay outside src/. */
+/** `karst sim --plant`: runs a build of the simulator that contains bugs from test/injected-bugs. The bugs themselves stay outside src/. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -27,7 +27,7 @@ interface Bug {
   readonly mistakes: string[]
 }
 
-/** The exports of scripts/plants.mjs. */
+/** The exports of scripts/injected-bugs.mjs. */
 interface BugTools {
   readonly ownPlants: string
   readPlants(folder: string): Bug[]
@@ -39,20 +39,20 @@ interface BugTools {
 export function addBugOption(sim: Command): void {
   sim.option(
     '--plant <names>',
-    'inject bugs from test/plants, comma-separated: P2,P47; implies --usual-knobs; needs a git checkout of karst',
+    'inject bugs from test/injected-bugs, comma-separated: P2,P47; implies --usual-knobs; needs a git checkout of karst',
   )
 }
 
 /** For a subcommand that would otherwise ignore the option, and pass. @throws CommanderError */
 export function refuseBugOption(sim: Command): void {
   const { plant } = sim.opts<{ plant?: string }>()
-  if (plant !== undefined) sim.error(`error: this command takes no --plant; run npm test -- --plants ${plant}`)
+  if (plant !== undefined) sim.error(`error: this command takes no --plant; run npm test -- --injected-bugs ${plant}`)
 }
 
 async function loadTools(): Promise<BugTools | undefined> {
-  if (!existsSync(join(root, 'test/plants'))) return undefined
+  if (!existsSync(join(root, 'test/injected-bugs'))) return undefined
   try {
-    return (await import(pathToFileURL(join(root, 'scripts/plants.mjs')).href)) as BugTools
+    return (await import(pathToFileURL(join(root, 'scripts/injected-bugs.mjs')).href)) as BugTools
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND') return undefined
     throw error
@@ -67,7 +67,7 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
   const tools =
     (await loadTools()) ??
     sim.error(
-      'error: --plant needs test/plants, the sources and the development dependencies, ' +
+      'error: --plant needs test/injected-bugs, the sources and the development dependencies, ' +
         'which this installation lacks. Run it in a git checkout of karst: npm run sim -- --plant NAME',
     )
   const known = tools.readPlants(tools.ownPlants).filter(bug => bug.mistakes.length > 0 || tools.isSimulated(bug))
@@ -91,8 +91,8 @@ export async function simulatorFor(sim: Command): Promise<Simulator> {
   if (mistake !== undefined)
     sim.error(`error: --plant ${all.name} cannot be applied to the sources: ${mistake}. Try one bug at a time.`)
   // Build inside the checkout, where the bundle can resolve its packages.
-  mkdirSync(join(root, 'dist/plants'), { recursive: true })
-  const folder = mkdtempSync(join(root, 'dist/plants/'))
+  mkdirSync(join(root, 'dist/injected-bugs'), { recursive: true })
+  const folder = mkdtempSync(join(root, 'dist/injected-bugs/'))
   try {
     await tools.buildPlanted(all, join(folder, 'sim.js'))
     const built = (await import(pathToFileURL(join(folder, 'sim.js')).href)) as Pick<

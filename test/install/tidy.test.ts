@@ -130,7 +130,7 @@ t.test('only cli imports from outside src, bench imports no test, and a relative
 
 t.test('the command also checks READMEs and C++, and fails', async t => {
   using root = checkout({
-    'src/raft/x.ts': "import './y.js'\n// a planted bug",
+    'src/raft/x.ts': "import './y.js'\n// a planted bug\nif (hasInjectedBug) skip()",
     'src/meta/README.md': '\n'.repeat(80),
     'native/long.h': '\n'.repeat(501),
     'native/engine/scan.cc': 'db->NewIterator(options);',
@@ -148,7 +148,8 @@ t.test('the command also checks READMEs and C++, and fails', async t => {
       'src/meta/README.md: 80 lines, but the limit is 79',
       'native/long.h: 501 lines, but the limit is 500',
       'native/engine/scan.cc:1: use NewCheckedIterator',
-      'src/raft/x.ts:2: injected bugs belong in test/plants',
+      'src/raft/x.ts:2: injected bugs belong in test/injected-bugs',
+      'src/raft/x.ts:3: injected bugs belong in test/injected-bugs',
     ],
   )
 })

@@ -1,4 +1,4 @@
-// The safety rules of vote guards, promises and leader leases, one at a time. Each of test/plants/lease-rule-* removes one.
+// The safety rules of vote guards, promises and leader leases, one at a time. Each of test/injected-bugs/lease-rule-* removes one.
 import t from 'tap'
 import { Driver } from '../../src/raft/driver.js'
 import { message, type MessageFields } from '../../src/raft/message.js'

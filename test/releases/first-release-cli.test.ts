@@ -34,7 +34,7 @@ t.test('sim --plant explains an unknown bug, and an installation without the bug
   symlinkSync(join(currentRoot, 'node_modules'), join(home, 'node_modules'))
   t.match(await runCli(home, home, ['sim', '--plant', 'P2']), {
     code: 2,
-    err: /--plant needs test\/plants.* git checkout/,
+    err: /--plant needs test\/injected-bugs.* git checkout/,
   })
 })
 

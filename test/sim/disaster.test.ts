@@ -59,7 +59,7 @@ t.test('the drill is deterministic', { skip: !isLong }, async t => {
 })
 
 t.test('the drill catches the injected bugs', { skip: !isLong }, async t => {
-  const hunter = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
+  const searchScript = fileURLToPath(new URL('../../../scripts/search-injected-bugs.mjs', import.meta.url))
   const names = [
     'disaster-recovery-unnoticed',
     'disaster-copy-overwrites-log',
@@ -69,7 +69,9 @@ t.test('the drill catches the injected bugs', { skip: !isLong }, async t => {
     'disaster-token-unchecked',
     'disaster-latest-from-older-log',
   ]
-  const { stdout } = spawnSync(process.execPath, [hunter, '--json', '--seeds', '20', ...names], { encoding: 'utf8' })
+  const { stdout } = spawnSync(process.execPath, [searchScript, '--json', '--seeds', '20', ...names], {
+    encoding: 'utf8',
+  })
   const results = stdout
     .trim()
     .split('\n')

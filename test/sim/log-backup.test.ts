@@ -5,7 +5,7 @@ import t from 'tap'
 import { runLogBackupDrill } from '../../src/sim/log-backup/run.js'
 import { isLong, rounds } from '../long.js'
 
-interface Plant {
+interface Bug {
   readonly name: string
   readonly oracle: string
   readonly test?: string
@@ -13,12 +13,12 @@ interface Plant {
 }
 interface Tools {
   readonly ownPlants: string
-  readPlants(folder: string): Plant[]
-  buildPlanted(plant: Plant, outfile: string, sourcemap: boolean, contents: string): Promise<void>
+  readPlants(folder: string): Bug[]
+  buildPlanted(bug: Bug, outfile: string, sourcemap: boolean, contents: string): Promise<void>
 }
 
-const tools = (await import(new URL('../../../scripts/plants.mjs', import.meta.url).href)) as Tools
-const plants = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('log-backup-'))
+const tools = (await import(new URL('../../../scripts/injected-bugs.mjs', import.meta.url).href)) as Tools
+const bugs = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('log-backup-'))
 const options = { untilMs: undefined, print: undefined, wallMs: () => 0 }
 
 t.test('restores of a continuous backup equal the history', async t => {
@@ -28,7 +28,7 @@ t.test('restores of a continuous backup equal the history', async t => {
     t.ok(operations.ok > 0)
   }
   t.same(
-    plants.map(({ mistakes }) => mistakes),
+    bugs.map(({ mistakes }) => mistakes),
     [[], [], []],
   )
 })
@@ -36,20 +36,20 @@ t.test('restores of a continuous backup equal the history', async t => {
 if (isLong)
   t.test('the drill catches the injected bugs', async t => {
     // Inside the checkout, where a bundle finds its packages.
-    const parent = fileURLToPath(new URL('../../plants', import.meta.url))
+    const parent = fileURLToPath(new URL('../../injected-bugs', import.meta.url))
     mkdirSync(parent, { recursive: true })
     const folder = mkdtempSync(join(parent, 'log-'))
     t.teardown(() => {
       rmSync(folder, { recursive: true, force: true })
     })
-    for (const plant of plants.filter(({ test }) => test === undefined)) {
-      const bundle = join(folder, `${plant.name}.js`)
-      await tools.buildPlanted(plant, bundle, false, 'export * from "./src/sim/log-backup/run.ts"')
-      const planted = (await import(pathToFileURL(bundle).href)) as { runLogBackupDrill: typeof runLogBackupDrill }
+    for (const bug of bugs.filter(({ test }) => test === undefined)) {
+      const bundle = join(folder, `${bug.name}.js`)
+      await tools.buildPlanted(bug, bundle, false, 'export * from "./src/sim/log-backup/run.ts"')
+      const patched = (await import(pathToFileURL(bundle).href)) as { runLogBackupDrill: typeof runLogBackupDrill }
       // Any change of timing changes what a seed finds, so several are tried.
       let rule: string | undefined
       for (let seed = 3; rule === undefined && seed < 80; seed += 8)
-        rule = (await planted.runLogBackupDrill({ ...options, seed })).failure?.rule
-      t.equal(rule, plant.oracle, plant.name)
+        rule = (await patched.runLogBackupDrill({ ...options, seed })).failure?.rule
+      t.equal(rule, bug.oracle, bug.name)
     }
   })

@@ -1,7 +1,7 @@
 // Many clients, one store, a network that loses, doubles and reorders; clients die anywhere. Whatever happens, the data
 // must be explained by snapshot isolation and agree with what clients were told.
 //   npm test -- txn/model --seed=17        one seed
-//   npm test -- txn/model --seeds=20000    a hunt
+//   npm test -- txn/model --seeds=20000    a search
 import t, { type Test as Tap } from 'tap'
 import type { Ts } from '../../src/common/ids.js'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'

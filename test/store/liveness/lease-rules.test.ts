@@ -1,4 +1,4 @@
-// The safety rules of a store's leases, one at a time (docs/design/store-leases.md). Each of test/plants/lease-rule-* removes one.
+// The safety rules of a store's leases, one at a time (docs/design/store-leases.md). Each of test/injected-bugs/lease-rule-* removes one.
 import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { logIndex, peerId, regionId, storeId, term } from '../../../src/common/ids.js'

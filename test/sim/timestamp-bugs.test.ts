@@ -6,7 +6,7 @@ import t from 'tap'
 import { runSeed } from '../../src/sim/run.js'
 import { isLong } from '../long.js'
 
-interface Plant {
+interface Bug {
   readonly name: string
   readonly what: string
   readonly oracle: string
@@ -14,19 +14,19 @@ interface Plant {
 }
 interface Tools {
   readonly ownPlants: string
-  readPlants(folder: string): Plant[]
-  buildPlanted(plant: Plant, outfile: string): Promise<void>
+  readPlants(folder: string): Bug[]
+  buildPlanted(bug: Bug, outfile: string): Promise<void>
 }
 
-const tools = (await import(new URL('../../../scripts/plants.mjs', import.meta.url).href)) as Tools
-const plants = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('obtained-'))
+const tools = (await import(new URL('../../../scripts/injected-bugs.mjs', import.meta.url).href)) as Tools
+const bugs = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('obtained-'))
 const onlyDrill = { seed: 1, untilMs: 0, print: undefined }
 
 t.test('the drill passes without a bug, and every bug fits the sources', async t => {
   t.equal((await runSeed('cluster', onlyDrill)).failure, undefined)
-  t.equal(plants.length, 10)
+  t.equal(bugs.length, 10)
   t.same(
-    plants.flatMap(({ mistakes }) => mistakes),
+    bugs.flatMap(({ mistakes }) => mistakes),
     [],
   )
 })
@@ -35,16 +35,16 @@ t.test('the drill passes without a bug, and every bug fits the sources', async t
 if (isLong)
   t.test('the drill catches the bugs', async t => {
     // Inside the checkout, where a bundle finds its packages.
-    const parent = fileURLToPath(new URL('../../plants', import.meta.url))
+    const parent = fileURLToPath(new URL('../../injected-bugs', import.meta.url))
     mkdirSync(parent, { recursive: true })
     const folder = mkdtempSync(join(parent, 'drill-'))
     t.teardown(() => {
       rmSync(folder, { recursive: true, force: true })
     })
-    for (const plant of plants) {
-      const bundle = join(folder, `${plant.name}.js`)
-      await tools.buildPlanted(plant, bundle)
-      const planted = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
-      t.equal((await planted.runSeed('cluster', onlyDrill)).failure?.rule, plant.oracle, `${plant.name}: ${plant.what}`)
+    for (const bug of bugs) {
+      const bundle = join(folder, `${bug.name}.js`)
+      await tools.buildPlanted(bug, bundle)
+      const patched = (await import(pathToFileURL(bundle).href)) as { readonly runSeed: typeof runSeed }
+      t.equal((await patched.runSeed('cluster', onlyDrill)).failure?.rule, bug.oracle, `${bug.name}: ${bug.what}`)
     }
   })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
 import { addonPath } from './install/first-use.mjs'
-import { brokenPatch, plantedFiles } from './plants.mjs'
+import { brokenPatch, plantedFiles } from './injected-bugs.mjs'
 
 /** @typedef {{ rule: string, facts: string, isAborted: boolean }} Failure */
 
@@ -44,12 +44,12 @@ function linkFolder(from, to) {
 
 /**
  * Copies the build as hard links, with the bug's changes to TypeScript. A bundle would not do, because worker threads load their own files.
- * @param {object} plant
+ * @param {object} bug
  * @param {string} folder  empty, and inside dist/
  */
-export function copyBuild(plant, folder) {
+export function copyBuild(bug, folder) {
   for (const part of ['src', 'test']) linkFolder(join(root, 'dist', part), join(folder, part))
-  for (const [file, text] of plantedFiles(plant)) {
+  for (const [file, text] of plantedFiles(bug)) {
     if (!file.endsWith('.ts')) continue
     const path = join(folder, file.replace(/\.ts$/, '.js'))
     // Writing through the link would put the bug into the real build.
@@ -60,17 +60,17 @@ export function copyBuild(plant, folder) {
 
 /**
  * Runs the test in a copy of the build.
- * @param {{ test: string }} plant
+ * @param {{ test: string }} bug
  * @param {string} folder  empty, and inside dist/
- * @returns {object} a row of hunt-plants.mjs
+ * @returns {object} a row of search-injected-bugs.mjs
  */
-export function huntInTest(plant, folder) {
+export function searchInTest(bug, folder) {
   const started = performance.now()
-  copyBuild(plant, folder)
-  const failure = failureOf(folder, plant.test)
+  copyBuild(bug, folder)
+  const failure = failureOf(folder, bug.test)
   const where = { level: 'test', seconds: ((performance.now() - started) / 1_000).toFixed(1) }
   if (failure === undefined) return { status: 'not found', ...where }
   const { rule, facts, isAborted } = failure
-  if (!cleanFailures.has(plant.test)) cleanFailures.set(plant.test, failureOf(join(root, 'dist'), plant.test))
-  return { status: isAborted ? 'aborted' : 'found', seed: 1, rule, cleanRule: cleanFailures.get(plant.test)?.rule, ...where, ...brokenPatch(facts) }
+  if (!cleanFailures.has(bug.test)) cleanFailures.set(bug.test, failureOf(join(root, 'dist'), bug.test))
+  return { status: isAborted ? 'aborted' : 'found', seed: 1, rule, cleanRule: cleanFailures.get(bug.test)?.rule, ...where, ...brokenPatch(facts) }
 }

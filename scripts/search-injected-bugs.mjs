@@ -13,9 +13,9 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, w
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { huntInModel, huntInReads, huntNative, isInNativeReader } from './native-plants.mjs'
-import { huntInTest } from './test-plants.mjs'
-import { buildPlanted, fingerprintOf, isSimulated, levelsOf, ownPlants, readPlants, recordSeed } from './plants.mjs'
+import { huntInModel, huntInReads, huntNative, isInNativeReader } from './native-injected-bugs.mjs'
+import { searchInTest } from './test-injected-bugs.mjs'
+import { buildPlanted, fingerprintOf, isSimulated, levelsOf, ownPlants, readPlants, recordSeed } from './injected-bugs.mjs'
 import { cleanSimulator, optionsOf, searchSeeds } from './seed-search.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -58,7 +58,7 @@ function openProgress({ progress: file, from, level, disks }) {
 async function huntOne(plant, folder, flags, progress, endsAtMs) {
   const { mistakes } = plant
   if (mistakes.length > 0) return { status: 'stale', mistakes }
-  if (plant.test !== undefined) return huntInTest(plant, folder)
+  if (plant.test !== undefined) return searchInTest(plant, folder)
   if (plant.isForModel || plant.isForReads) {
     const known = flags.from === undefined && plant.known !== undefined ? [plant.known] : []
     return await (plant.isForModel ? huntInModel : huntInReads)(plant, folder, [...known, { from: Number(flags.from ?? 1), seeds: Number(flags.seeds) }])

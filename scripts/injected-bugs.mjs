@@ -24,7 +24,7 @@ import { fileURLToPath } from 'node:url'
 import { getStaticTOMLValue, parseTOML } from 'toml-eslint-parser'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
-export const ownPlants = join(root, 'test/plants')
+export const ownPlants = join(root, 'test/injected-bugs')
 
 /** All plant files of a folder, by name. What is no plant has `mistakes`. */
 export function readPlants(folder) {
