@@ -243,11 +243,11 @@ export interface LookupAllowance {
 }
 
 /**
- * Reads for a store's upkeep. They run on a read thread, one at a time, so they leave the other threads to clients. They go ahead of the
+ * Reads for a store's background work. They run on a read thread, one at a time, so they leave the other threads to clients. They go ahead of the
  * clients' reads, and a full queue does not refuse them: callers limit what they have pending. Each sees a state between the call and
  * `done`, which runs in a later turn. The keys must not change until then.
  */
-export interface UpkeepReader {
+export interface BackgroundReader {
   /** One estimate for each range. It reads only index blocks. */
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void
   /**
@@ -395,7 +395,7 @@ export interface IngestFiles {
  * and leaves a *prefix of the write order* across all column families (atomic flush). RocksEngine and MemEngine pass the same contract
  * tests.
  */
-export interface Engine extends EngineReader, UpkeepReader {
+export interface Engine extends EngineReader, BackgroundReader {
   /** @param isForApply  the read goes ahead of those of clients, and a full queue does not refuse it. A region may have one pending. */
   multiGetLater(
     cf: Cf,

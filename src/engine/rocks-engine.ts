@@ -37,7 +37,7 @@ import { addon, storageError } from './native.js'
 import { RocksIngestFiles } from './rocks-ingest-files.js'
 import { RocksReads } from './rocks-reads.js'
 import { RocksStaging } from './rocks-staging.js'
-import { RocksUpkeep } from './rocks-upkeep.js'
+import { RocksBackgroundReader } from './rocks-background-reader.js'
 import { baseLevelBytesMin, baseLevelBytesWithin, compressions, type LastLevelCompression } from './table-layout.js'
 import { realTime } from '../common/real-time.js'
 
@@ -98,7 +98,7 @@ export class RocksEngine implements Engine {
   readonly records: RecordReader
   readonly ingestFiles: RocksIngestFiles
   readonly #staging: RocksStaging
-  readonly #upkeep: RocksUpkeep
+  readonly #background: RocksBackgroundReader
   readonly #onError: ((error: StorageError) => void) | undefined
   #submits: Waiting[] = []
   #flushes: Waiting[] = []
@@ -145,7 +145,7 @@ export class RocksEngine implements Engine {
     this.reads = new RocksReads(this.#handle)
     this.ingestFiles = new RocksIngestFiles(options.path, options.keys)
     this.#staging = new RocksStaging(this.#handle)
-    this.#upkeep = new RocksUpkeep(this.reads)
+    this.#background = new RocksBackgroundReader(this.reads)
     this.records = this.reads.recordsAt(now)
   }
 
@@ -279,16 +279,16 @@ export class RocksEngine implements Engine {
   }
 
   estimateLater(ranges: readonly FamilyRange[], done: ReadDone<readonly RangeSize[]>): void {
-    this.#upkeep.estimateLater(ranges, done)
+    this.#background.estimateLater(ranges, done)
   }
   estimateHiddenLater(batch: Uint8Array, allowance: LookupAllowance, done: ReadDone<readonly HiddenSize[]>): void {
-    this.#upkeep.estimateHiddenLater(batch, allowance, done)
+    this.#background.estimateHiddenLater(batch, allowance, done)
   }
   middleKeyLater(range: FamilyRange, done: ReadDone<Uint8Array | undefined>): void {
-    this.#upkeep.middleKeyLater(range, done)
+    this.#background.middleKeyLater(range, done)
   }
   getPersistedLater(cf: Cf, keys: readonly Uint8Array[], done: ReadDone<readonly (Uint8Array | undefined)[]>): void {
-    this.#upkeep.getPersistedLater(cf, keys, done)
+    this.#background.getPersistedLater(cf, keys, done)
   }
 
   fileStamp({ cf, start, end }: FamilyRange): number {

@@ -58,7 +58,7 @@ export type Settle = (
 ) => void
 
 /** The fields of ColdRead in native/engine/cold_read.h. */
-export interface UpkeepRead {
+export interface BackgroundRead {
   readonly kind: number
   readonly cf: Cf
   readonly first: Uint8Array
@@ -82,7 +82,7 @@ export class RocksReads {
     this.#handle = handle
   }
 
-  /** The number of reads that have been sent to a read thread so far, without those for upkeep. */
+  /** The number of reads that have been sent to a read thread so far, without the background reads. */
   left = 0
 
   /** The number of asynchronous reads whose callback has not run yet. */
@@ -196,8 +196,8 @@ export class RocksReads {
     )
   }
 
-  /** Starts a read of RocksUpkeep. Only a closed engine refuses it. @throws StorageError */
-  startUpkeep({ kind, cf, first, second, count, isOnce }: UpkeepRead, settle: Settle): void {
+  /** Starts a read of RocksBackgroundReader. Only a closed engine refuses it. @throws StorageError */
+  startBackground({ kind, cf, first, second, count, isOnce }: BackgroundRead, settle: Settle): void {
     const arena = arenaFor(first.length + second.length)
     arena.set(first)
     arena.set(second, first.length)

@@ -1,6 +1,6 @@
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { goldenRatio } from '../../common/golden-ratio.js'
-import type { BatchOp, Cf, HiddenSize, LookupAllowance, UpkeepReader } from '../../engine/api.js'
+import type { BatchOp, Cf, HiddenSize, LookupAllowance, BackgroundReader } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
 
 /** The first so many writes of a stream are all sampled. */
@@ -31,7 +31,7 @@ const writeOverheadBytes = 16
 const lookupsPerFlush = 1_024
 
 export interface SamplePorts {
-  readonly engine: Pick<UpkeepReader, 'estimateHiddenLater'>
+  readonly engine: Pick<BackgroundReader, 'estimateHiddenLater'>
   guarded(run: () => void): void
 }
 

@@ -1,4 +1,4 @@
-/** The reads of a store's upkeep: estimates, split keys and flushed values. */
+/** The reads of a store's background work: estimates, split keys and flushed values. */
 import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { emptyBytes } from '../../src/common/encoding/bytes.js'

@@ -8,10 +8,10 @@ import {
   type LookupAllowance,
   type RangeSize,
   type ReadDone,
-  type UpkeepReader,
+  type BackgroundReader,
 } from './api.js'
 import { decodeValues } from './pages.js'
-import type { RocksReads, UpkeepRead } from './rocks-reads.js'
+import type { RocksReads, BackgroundRead } from './rocks-reads.js'
 
 /** Mirrors ColdRead::Kind in native/engine/cold_read.h. */
 const Kind = { Sizes: 4, Middle: 5, Persisted: 6, Hidden: 8 } as const
@@ -20,11 +20,11 @@ const rangesPerRead = 64
 const rangeSizeBytes = 24
 const hiddenSizeBytes = 24
 
-/** Queues the upkeep reads of one RocksEngine, and passes them to the read pool one at a time. */
-export class RocksUpkeep implements UpkeepReader {
+/** Queues the background reads of one RocksEngine, and passes them to the read pool one at a time. */
+export class RocksBackgroundReader implements BackgroundReader {
   readonly #reads: RocksReads
   /** The first is running. */
-  readonly #queue: { readonly read: UpkeepRead; readonly done: ReadDone<Uint8Array> }[] = []
+  readonly #queue: { readonly read: BackgroundRead; readonly done: ReadDone<Uint8Array> }[] = []
 
   constructor(reads: RocksReads) {
     this.#reads = reads
@@ -86,13 +86,13 @@ export class RocksUpkeep implements UpkeepReader {
   }
 
   /** @throws StorageError if the engine is closed */
-  #add(read: UpkeepRead, done: ReadDone<Uint8Array>): void {
+  #add(read: BackgroundRead, done: ReadDone<Uint8Array>): void {
     if (this.#queue.length === 0) this.#start(read)
     this.#queue.push({ read, done })
   }
 
-  #start(read: UpkeepRead): void {
-    this.#reads.startUpkeep(read, (answer, error) => {
+  #start(read: BackgroundRead): void {
+    this.#reads.startBackground(read, (answer, error) => {
       // A closed engine starts no further read.
       const ended = this.#queue.splice(0, error?.code === 'closed' ? Infinity : 1)
       const [next] = this.#queue
@@ -102,6 +102,6 @@ export class RocksUpkeep implements UpkeepReader {
   }
 }
 
-function readOfKeys(kind: number, cf: Cf, keys: readonly Uint8Array[]): UpkeepRead {
+function readOfKeys(kind: number, cf: Cf, keys: readonly Uint8Array[]): BackgroundRead {
   return { kind, cf, first: PackedKeys.of(keys).bytes, second: emptyBytes, count: keys.length }
 }
