@@ -34,7 +34,7 @@ import { PlacementKeeper } from './scheduling/placement-keeper.js'
 import { RegionMerger } from './scheduling/region-merger.js'
 import { ReplicaScheduler } from './scheduling/replica-scheduler.js'
 import { ResourceGroups } from './resource-groups.js'
-import { RestoreGuard } from './restore-guard.js'
+import { ColdStartGuard } from './cold-start-guard.js'
 import { Routes } from './regions/routes.js'
 import { RegionPatrol } from './region-patrol.js'
 import { completingMax, Slices } from './slices.js'
@@ -88,7 +88,7 @@ export class Leadership {
   readonly health: Health
   readonly features: FeatureSurvey
   readonly gc: GcKeeper
-  readonly guard: RestoreGuard
+  readonly guard: ColdStartGuard
   readonly groups: ResourceGroups
   readonly heat: HeatRecorder
   readonly placement: PlacementKeeper
@@ -119,7 +119,7 @@ export class Leadership {
     this.tso.advanceTo(historyBreaksOf(state().scheduling.tuning).tsoGaps.at(-1)?.toMs ?? 0)
     // Stores get no response before the guard's epoch is applied, so the first one has the gap.
     this.tsoGaps = new TsoGapKeeper(port, this.tso.physicalMs)
-    this.guard = new RestoreGuard({ env, state, propose }, port.sinceContactMs === undefined)
+    this.guard = new ColdStartGuard({ env, state, propose }, port.sinceContactMs === undefined)
     this.placement = new PlacementKeeper({ ...port, validateKey: this.validateKey })
     const config = (this.config = this.placement.config)
     this.liveness = new StoreLiveness(config, this.#nowMs)

@@ -385,7 +385,7 @@ export class PdNode implements MemberNode, RegistrySource {
         const sequence = id.incarnation === this.#incarnation ? id.sequence : undefined
         if (command.kind === 'etcd') this.etcd.apply(command, term, sequence)
         else this.#apply(command, sequence)
-        // Every leader saves a window at once, after it has proposed its epoch (restore-guard.ts).
+        // Every leader saves a window at once, after it has proposed its epoch (cold-start-guard.ts).
         return command.kind === 'tsoWindow'
       },
       encode: () => this.#state.encode(),

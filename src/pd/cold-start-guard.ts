@@ -3,7 +3,7 @@ import type { StoreId } from '../common/ids.js'
 import type { ClusterState, CommandResult } from './core/cluster-state.js'
 import type { PdCommand } from './core/commands.js'
 
-export interface RestoreGuardPorts {
+export interface ColdStartGuardPorts {
   readonly env: Env
   readonly state: () => ClusterState
   readonly propose: (command: PdCommand, done: (result: CommandResult | undefined) => void) => void
@@ -21,8 +21,8 @@ const waitingMax = 4_096
  * process began, PD hands out no ids, timestamps or operators until a majority of the stores has reported a position within that history,
  * or one store has and `majorityWaitMs` have passed. An ordinary failover does not wait.
  */
-export class RestoreGuard {
-  readonly #ports: RestoreGuardPorts
+export class ColdStartGuard {
+  readonly #ports: ColdStartGuardPorts
   readonly #token: number
   readonly #confirmed = new Set<StoreId>()
   #firstConfirmedAtMs = Number.POSITIVE_INFINITY
@@ -32,7 +32,7 @@ export class RestoreGuard {
   #waiting: { readonly needsOpen: boolean; readonly run: (isLeading: boolean) => void }[] = []
 
   /** Create it before this leadership proposes anything else, so that its epoch starts at the inherited bounds. */
-  constructor(ports: RestoreGuardPorts, isColdStart: boolean) {
+  constructor(ports: ColdStartGuardPorts, isColdStart: boolean) {
     this.#ports = ports
     const {
       env: { random },
