@@ -22,7 +22,7 @@ import { viewOf } from '../gateway/keys/key-view.js'
 import { PdRefusedError, type PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
 import { defaultStoreConfig } from '../store/config.js'
-import { AbortWatch } from '../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../transport/outgoing/abort-listeners.js'
 import { anyMember, expecting, storeRef, type RpcChannel } from '../transport/api.js'
 import type { ExportRange, ExportTarget } from '../wire/bulk-messages.js'
 import type { Requests, Responses, RpcName, RpcResult, StoreMeta } from '../wire/messages.js'
@@ -138,7 +138,7 @@ export class ClusterLink {
       this.close = base.close
       return
     }
-    const aborts = new AbortWatch()
+    const aborts = new AbortListeners()
     const background = new Background()
     const { pool, router } = openRouter({ ...parts, aborts, isMaintenance: true })
     this.router = router

@@ -5,7 +5,7 @@ import type { KeyRange } from '../common/keys/key-range.js'
 import type { Labels } from '../meta/labels.js'
 import type { PdClient } from '../pd/api.js'
 import { keyspaceMax } from '../rawkv/codec.js'
-import { AbortWatch } from '../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../transport/outgoing/abort-listeners.js'
 import type { RpcChannel } from '../transport/api.js'
 import {
   checkOptions,
@@ -101,8 +101,8 @@ export interface ClientParts {
   readonly openTunnel?: OpenTunnel
   /** For the simulator: stores obtain timestamps even where that saves no time. */
   readonly prefersStoreTimestamps?: boolean
-  /** The AbortWatch that the client's channels use. Default: a new one. */
-  readonly aborts?: AbortWatch
+  /** The AbortListeners that the client's channels use. Default: a new one. */
+  readonly aborts?: AbortListeners
   /** Called once, as the last step of `close`, to release resources that were opened for this client. */
   readonly onClose?: () => void
   /** Receives each warning once. Default: they are dropped. */
@@ -127,7 +127,7 @@ export interface ClientPd extends PdClient {}
 
 /** What the client from `connect` shares with those from its `keyspace`. */
 interface Shared {
-  readonly parts: ClientParts & { readonly aborts: AbortWatch }
+  readonly parts: ClientParts & { readonly aborts: AbortListeners }
   readonly options: ClientOptions
   readonly router: Router
   readonly warnings: Warnings
@@ -135,7 +135,7 @@ interface Shared {
 }
 
 function openShared(given: ClientParts, options: ClientOptions, labels: Labels): Shared {
-  const parts = { ...given, aborts: given.aborts ?? new AbortWatch() }
+  const parts = { ...given, aborts: given.aborts ?? new AbortListeners() }
   const { router } = openRouter({ ...parts, labels })
   const warnings = new Warnings(parts.onWarning)
   return { parts, options: { ...options, labels }, router, warnings, clients: new KeyspaceClients() }

@@ -3,7 +3,7 @@ import type { StoreId, Ts } from '../common/ids.js'
 import type { LockInfo } from '../common/keys/key-error.js'
 import { type KeyRange, allKeys, isBeforeEnd } from '../common/keys/key-range.js'
 import { knob, knobValue } from '../common/knobs.js'
-import { AbortWatch } from '../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../transport/outgoing/abort-listeners.js'
 import type { Requests, Responses } from '../wire/messages.js'
 import type { ClientParts } from './client.js'
 import { openRouter } from './routing/router.js'
@@ -49,7 +49,7 @@ export class LockCleaner {
     this.#mayDiscard = mayDiscard
     const { env, pd, openChannel } = parts
     this.#parts = parts
-    const aborts = parts.aborts ?? new AbortWatch()
+    const aborts = parts.aborts ?? new AbortListeners()
     const { pool, router } = openRouter({ env, pd, openChannel, aborts })
     this.#pool = pool
     this.#calls = new TxnCalls({ env, router, pd, aborts })

@@ -6,7 +6,7 @@ import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'
 import { limits } from '../../src/common/flow/limits.js'
 import { KarstError } from '../../src/client/errors.js'
 import type { RawClient } from '../../src/client/raw-client.js'
-import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../src/transport/outgoing/abort-listeners.js'
 import { openChannel } from '../../src/transport/outgoing/rpc-channel.js'
 import { FrameDecoder, encodeRequest } from '../../src/wire/codec.js'
 import { FrameReader } from '../../src/wire/frame.js'
@@ -237,7 +237,7 @@ t.test('the timeout of deleteRange covers all regions together', async t => {
 
 t.test('thousands of calls on one signal put one listener on it, and take it away', t => {
   const world = new FakeWorld()
-  const aborts = new AbortWatch()
+  const aborts = new AbortListeners()
   const channel = openChannel({
     env: world.env('client'),
     address: 'store-1:20160',

@@ -3,7 +3,7 @@ import t from 'tap'
 import type { CallKind, Outcome } from '../../src/client/routing/region-call.js'
 import { openRouter } from '../../src/client/routing/router.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
-import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../src/transport/outgoing/abort-listeners.js'
 import { wireKey } from '../../src/rawkv/codec.js'
 import type { Requests } from '../../src/wire/messages.js'
 import { boundary, FakeCluster, makeRegion, type Trouble } from './kit.js'
@@ -19,7 +19,7 @@ await t.test('a write that is interrupted while it handles an unknown outcome en
       for (const interruption of ['abort', 'close']) {
         const cluster = new FakeCluster([makeRegion(1, '', '')])
         const { env, pd } = cluster
-        const { router, pool } = openRouter({ env, pd, openChannel: cluster.openChannel, aborts: new AbortWatch() })
+        const { router, pool } = openRouter({ env, pd, openChannel: cluster.openChannel, aborts: new AbortListeners() })
         const controller = new AbortController()
         const onUndetermined = (): void => (interruption === 'abort' ? controller.abort() : pool.close())
         const outcomes: Outcome<'RawGet'>[] = []
@@ -42,7 +42,7 @@ await t.test('a write that is interrupted while it handles an unknown outcome en
 await t.test('a call that is aborted while it handles a response ends, although no store can be reached', async t => {
   const cluster = new FakeCluster([makeRegion(1, '', '')])
   const { env, pd } = cluster
-  const { router } = openRouter({ env, pd, openChannel: cluster.openChannel, aborts: new AbortWatch() })
+  const { router } = openRouter({ env, pd, openChannel: cluster.openChannel, aborts: new AbortListeners() })
   const controller = new AbortController()
   const onUndetermined = (): void => {
     for (const store of [1, 2, 3]) cluster.dead.add(store)

@@ -5,7 +5,7 @@ import type { LockInfo } from '../../src/common/keys/key-error.js'
 import type { PdClient } from '../../src/pd/api.js'
 import { openRouter, type Router } from '../../src/client/routing/router.js'
 import type { SimEnv } from '../../src/sim/sim-env.js'
-import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../src/transport/outgoing/abort-listeners.js'
 import type { CallOptions, CallResult, RpcChannel } from '../../src/transport/api.js'
 import type { Requests, RpcName } from '../../src/wire/messages.js'
 import type { SimCluster } from './sim-cluster.js'
@@ -135,7 +135,7 @@ export class LockLister {
     const { pd, channel } = cluster.connection(env)
     this.#cluster = cluster
     this.#pd = pd
-    this.#router = openRouter({ env, pd, openChannel: channel, aborts: new AbortWatch() }).router
+    this.#router = openRouter({ env, pd, openChannel: channel, aborts: new AbortListeners() }).router
   }
 
   /** Up to 256 locks per region. */

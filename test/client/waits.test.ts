@@ -1,11 +1,11 @@
 import t from 'tap'
 import { Waits } from '../../src/client/flow/waits.js'
-import { AbortWatch } from '../../src/transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../src/transport/outgoing/abort-listeners.js'
 import { TestEnv } from '../world.js'
 
 t.test('each wait ends at its own deadline, on one timer', async t => {
   const env = new TestEnv()
-  const waits = new Waits(env, new AbortWatch())
+  const waits = new Waits(env, new AbortListeners())
   const ends: string[] = []
   const startMs = env.nowMs
   const wait = (timeoutMs: number, work = new Promise<void>(() => {}), signal?: AbortSignal): void => {

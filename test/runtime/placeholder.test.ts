@@ -7,7 +7,7 @@ import { Placeholder } from '../../src/runtime/files/placeholder.js'
 import { storeId } from '../../src/common/ids.js'
 import { BatchWriter } from '../../src/engine/batch-writer.js'
 import { Cf } from '../../src/engine/api.js'
-import { DiskWatch } from '../../src/store/health/disk-watch.js'
+import { DiskMonitor } from '../../src/store/health/disk-monitor.js'
 import { peer, region } from '../pd/samples.js'
 import { folder } from '../cli/kit.js'
 
@@ -54,7 +54,7 @@ t.test('the placeholder is created when there is space, deleted when there is no
 })
 
 t.test('a leader refuses writes that a majority has no space for, and accepts deletes', async t => {
-  const watch = new DiskWatch(storeId(1), 10 * mib)
+  const monitor = new DiskMonitor(storeId(1), 10 * mib)
   const of = region({ peers: [peer(11, 1), peer(12, 2), peer(13, 3), peer(14, 4, 'learner')] })
   const put = new BatchWriter()
   put.put(Cf.Default, new Uint8Array([1]), new Uint8Array([2]))
@@ -62,27 +62,27 @@ t.test('a leader refuses writes that a majority has no space for, and accepts de
   const deletion = new BatchWriter()
   deletion.del(Cf.Default, new Uint8Array([1]))
   const removal = deletion.finish()
-  watch.update({ capacityBytes: 1e12, availableBytes: 1e11 })
-  t.ok(watch.isAmple)
-  watch.learn([storeId(2)], [storeId(2)])
-  t.notOk(watch.isAmple)
-  t.equal(watch.refusal(of, write), undefined, 'two of three have room')
-  watch.learn([storeId(2), storeId(4)], [])
-  t.equal(watch.refusal(of, write), undefined, 'learners are not asked')
-  watch.learn([storeId(2), storeId(3)], [])
-  t.match(watch.refusal(of, write), { kind: 'DiskFull', storeIds: [2, 3] })
-  t.equal(watch.refusal(of, removal), undefined)
-  watch.learn([], [])
-  t.ok(watch.update({ capacityBytes: 1e12, availableBytes: 9 * mib }), 'it became full')
-  t.match(watch.refusal(of, write), { kind: 'DiskFull', storeIds: [1] })
-  t.notOk(watch.isCritical)
-  t.notOk(watch.update({ capacityBytes: 1e12, availableBytes: 1e11 }, true), 'nothing new: the engine finds no room')
-  t.match(watch.refusal(of, write), { kind: 'DiskFull', storeIds: [1], reason: /the disk is full/ })
-  t.equal(watch.refusal(of, removal), undefined)
-  watch.update({ capacityBytes: 1e12, availableBytes: 2 * mib })
-  t.ok(watch.isCritical)
-  watch.update({ capacityBytes: 1e12, availableBytes: 15 * mib, heldBackBytes: 10 * mib })
-  t.ok(watch.isFull, 'what the placeholder gave back is not for writes')
-  t.match(watch.snapshotRefusal(6 * mib), { kind: 'DiskFull', storeIds: [1], reason: /does not fit/ })
-  t.equal(watch.snapshotRefusal(5 * mib), undefined)
+  monitor.update({ capacityBytes: 1e12, availableBytes: 1e11 })
+  t.ok(monitor.isAmple)
+  monitor.learn([storeId(2)], [storeId(2)])
+  t.notOk(monitor.isAmple)
+  t.equal(monitor.refusal(of, write), undefined, 'two of three have room')
+  monitor.learn([storeId(2), storeId(4)], [])
+  t.equal(monitor.refusal(of, write), undefined, 'learners are not asked')
+  monitor.learn([storeId(2), storeId(3)], [])
+  t.match(monitor.refusal(of, write), { kind: 'DiskFull', storeIds: [2, 3] })
+  t.equal(monitor.refusal(of, removal), undefined)
+  monitor.learn([], [])
+  t.ok(monitor.update({ capacityBytes: 1e12, availableBytes: 9 * mib }), 'it became full')
+  t.match(monitor.refusal(of, write), { kind: 'DiskFull', storeIds: [1] })
+  t.notOk(monitor.isCritical)
+  t.notOk(monitor.update({ capacityBytes: 1e12, availableBytes: 1e11 }, true), 'nothing new: the engine finds no room')
+  t.match(monitor.refusal(of, write), { kind: 'DiskFull', storeIds: [1], reason: /the disk is full/ })
+  t.equal(monitor.refusal(of, removal), undefined)
+  monitor.update({ capacityBytes: 1e12, availableBytes: 2 * mib })
+  t.ok(monitor.isCritical)
+  monitor.update({ capacityBytes: 1e12, availableBytes: 15 * mib, heldBackBytes: 10 * mib })
+  t.ok(monitor.isFull, 'what the placeholder gave back is not for writes')
+  t.match(monitor.snapshotRefusal(6 * mib), { kind: 'DiskFull', storeIds: [1], reason: /does not fit/ })
+  t.equal(monitor.snapshotRefusal(5 * mib), undefined)
 })

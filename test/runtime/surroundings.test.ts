@@ -29,7 +29,7 @@ import { openStoreOnDisk } from '../../src/datadir/storage.js'
 import { NodeMetrics } from '../../src/metrics/metrics.js'
 import { logLinesDropped } from '../../src/runtime/process/log-output.js'
 import { createLog } from '../../src/runtime/process/logging.js'
-import { DiskWatch } from '../../src/store/health/disk-watch.js'
+import { DiskMonitor } from '../../src/store/health/disk-monitor.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { folder, karst, karstUntil, program, serve } from '../cli/kit.js'
 
@@ -236,11 +236,11 @@ t.test('damage is reported as damage, without a stack trace, whatever the folder
 })
 
 t.test('a Raft volume has its own reserve, which is at most half of the volume', async t => {
-  const watch = new DiskWatch(storeId(1), 256 * mib)
+  const monitor = new DiskMonitor(storeId(1), 256 * mib)
   const data = { capacityBytes: 1e12, availableBytes: 1e11 }
   const stateAt = (capacity: number, available: number): unknown[] => {
-    watch.update({ ...data, raftLog: { capacityBytes: capacity * mib, availableBytes: available * mib } })
-    return [watch.isFull, watch.isCritical, watch.space.availableBytes, watch.snapshotRefusal(1e10)]
+    monitor.update({ ...data, raftLog: { capacityBytes: capacity * mib, availableBytes: available * mib } })
+    return [monitor.isFull, monitor.isCritical, monitor.space.availableBytes, monitor.snapshotRefusal(1e10)]
   }
   t.same(stateAt(4_096, 300), [false, false, 1e11, undefined], 'PD and snapshots go by the data volume')
   t.same(stateAt(4_096, 200).slice(0, 3), [true, false, 200 * mib])

@@ -2,7 +2,7 @@ import t from 'tap'
 import type { Region } from '../../src/common/cluster/region.js'
 import { utf8 } from '../../src/common/encoding/bytes.js'
 import { regionId } from '../../src/common/ids.js'
-import { LeaseOverlapWatch } from '../../src/sim/oracles/lease-overlap.js'
+import { LeaseOverlapOracle } from '../../src/sim/oracles/lease-overlap.js'
 
 const overlap = { message: /./, rule: 'no two replicas hold a lease for the same key' }
 
@@ -26,13 +26,13 @@ class Holder {
 class TwoStores {
   readonly first = new Holder()
   readonly second = new Holder()
-  readonly #watch = new LeaseOverlapWatch()
+  readonly #oracle = new LeaseOverlapOracle()
 
   /** Runs an event on a store, after which it holds these leases. */
   run(holder: Holder, ...leases: readonly Region[]): void {
     holder.leases = leases
     holder.node.eventsRun++
-    this.#watch.afterEvent([this.first, this.second])
+    this.#oracle.afterEvent([this.first, this.second])
   }
 }
 

@@ -17,7 +17,7 @@ import { Times } from '../../src/sim/cluster/times.js'
 import { RegionAudit, checkTiling } from '../../src/sim/cluster/checks/region-audit.js'
 import { OracleFailure } from '../../src/sim/failure.js'
 import { SimHistory } from '../../src/sim/history.js'
-import { LeaseWatch } from '../../src/sim/oracles/leases.js'
+import { LeaseOracle } from '../../src/sim/oracles/leases.js'
 import { checkPromise } from '../../src/sim/oracles/durability.js'
 import { checkCommitQuorum, checkElectionQuorum, checkHeartbeat } from '../../src/sim/oracles/quorum.js'
 import { RaftSafety } from '../../src/sim/oracles/raft-safety.js'
@@ -239,7 +239,7 @@ t.test('promises', async t => {
 
 t.test('a lease lasts no longer than the last response allows, on the slowest clock', async t => {
   for (const type of [MessageType.HeartbeatResponse, MessageType.AppendResponse]) {
-    const leases = new LeaseWatch(() => 500)
+    const leases = new LeaseOracle(() => 500)
     leases.onSent('b', region, message({ type, from: 2, to: 1, term: 4 }), 1_000)
     leases.onSent('b', region, message({ type, from: 2, to: 3, term: 5 }), 1_400)
     t.doesNotThrow(() => {
@@ -252,13 +252,13 @@ t.test('a lease lasts no longer than the last response allows, on the slowest cl
 })
 
 t.test('leases', async t => {
-  const watch = (): LeaseWatch => new LeaseWatch(() => 500)
+  const newOracle = (): LeaseOracle => new LeaseOracle(() => 500)
   const answer = message({ type: MessageType.HeartbeatResponse, from: 2, to: 1, term: 4 })
-  const vote = (inTerm: number): Parameters<LeaseWatch['onSent']>[2] =>
+  const vote = (inTerm: number): Parameters<LeaseOracle['onSent']>[2] =>
     message({ type: MessageType.VoteResponse, from: 2, to: 3, term: inTerm })
   const rule = 'nobody votes while a leader may read by its answer'
   await t.test('a node that has acknowledged a leader grants no vote for a while', async t => {
-    const leases = watch()
+    const leases = newOracle()
     leases.onSent('b', region, answer, 1_000)
     breaks(t, rule, () => {
       leases.onSent('b', region, vote(5), 1_499)
@@ -273,7 +273,7 @@ t.test('leases', async t => {
     t.pass('later, for a term of before, with a no, or elsewhere it may')
   })
   await t.test('the target of a leader transfer gets votes', async t => {
-    const leases = watch()
+    const leases = newOracle()
     leases.onSent('b', region, answer, 1_000)
     const asked = message({ type: MessageType.Vote, from: 3, to: 2, term: 5, context: campaignTransferContext })
     leases.onSent('c', region, asked, 1_100)
@@ -284,10 +284,10 @@ t.test('leases', async t => {
   })
   await t.test('a leader that sends TimeoutNow has no lease in that term', async t => {
     const sent = message({ type: MessageType.TimeoutNow, from: 1, to: 3, term: 4 })
-    watch().checkTransfer(region, sent, { node: 'a', term: 4, mayRead: false })
-    watch().checkTransfer(region, sent, { node: 'a', term: 5, mayRead: true })
+    newOracle().checkTransfer(region, sent, { node: 'a', term: 4, mayRead: false })
+    newOracle().checkTransfer(region, sent, { node: 'a', term: 5, mayRead: true })
     breaks(t, 'a transfer ends the lease', () => {
-      watch().checkTransfer(region, sent, { node: 'a', term: 4, mayRead: true })
+      newOracle().checkTransfer(region, sent, { node: 'a', term: 4, mayRead: true })
     })
   })
   await t.test('no read is served in an older term', async t => {
@@ -295,9 +295,9 @@ t.test('leases', async t => {
       { node: 'a', term: 4, mayRead: true },
       { node: 'c', term: 5, mayRead: false },
     ]
-    watch().checkClaims(region, 4, claims)
+    newOracle().checkClaims(region, 4, claims)
     breaks(t, 'nobody is elected while another may still read by lease', () => {
-      watch().checkClaims(region, 5, claims)
+      newOracle().checkClaims(region, 5, claims)
     })
   })
 })

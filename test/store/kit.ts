@@ -39,7 +39,7 @@ import type {
   Requests,
   SplitIds,
 } from '../../src/wire/messages.js'
-import type { DiskSpace } from '../../src/store/health/disk-watch.js'
+import type { DiskSpace } from '../../src/store/health/disk-monitor.js'
 import { TestDisk, TestEnv, World } from '../pd/kit.js'
 
 /** A row as the raw API stores it. */

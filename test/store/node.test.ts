@@ -4,7 +4,7 @@ import { storeId } from '../../src/common/ids.js'
 import { nodeLabel } from '../../src/meta/nodes.js'
 import { withinCapacity, withShare } from '../../src/datadir/capacity.js'
 import { StoreTopology } from '../../src/server/store/store-topology.js'
-import { DiskWatch } from '../../src/store/health/disk-watch.js'
+import { DiskMonitor } from '../../src/store/health/disk-monitor.js'
 import { PeerPaths } from '../../src/transport/peers/peer-paths.js'
 import type { Responses } from '../../src/wire/messages.js'
 import { StoreCluster } from './kit.js'
@@ -43,16 +43,16 @@ t.test('a stopping store hands its leader to another node, and never to a siblin
 
 t.test('a store reports its share of a disk, and is full only when the disk is', async t => {
   const report = (availableBytes: number, quota = 0): readonly unknown[] => {
-    const watch = new DiskWatch(storeId(1), 100)
+    const monitor = new DiskMonitor(storeId(1), 100)
     const disk = { capacityBytes: 4_000, availableBytes }
-    watch.update(
+    monitor.update(
       withShare(
         withinCapacity(disk, quota, () => 150),
         disk,
         4,
       ),
     )
-    return [watch.reported, watch.isFull]
+    return [monitor.reported, monitor.isFull]
   }
   t.same(report(200), [{ capacityBytes: 1_000, availableBytes: 50, reserveBytes: 25 }, false])
   t.same(report(80), [{ capacityBytes: 1_000, availableBytes: 20, reserveBytes: 25 }, true])

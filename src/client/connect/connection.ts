@@ -11,7 +11,7 @@ import type { Isolation } from '../txn/txn-options.js'
 import { optionNames, type WarningSink } from '../warnings.js'
 import type { Labels } from '../../meta/labels.js'
 import { PdUnavailableError, type PdClient } from '../../pd/api.js'
-import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { NodeRef, RpcChannel } from '../../transport/api.js'
 import type { ClusterSecret } from '../../transport/auth/handshake.js'
 import { ChannelCache } from '../../transport/outgoing/channel-cache.js'
@@ -76,7 +76,7 @@ export function openConnection(options: ConnectionOptions): Connection {
   const node = openClientEnv({ name: options.name, log: options.log, tls: options.tls, redirect: options.redirect })
   const { env } = node
   const hello = (): Hello => ({ protocolVersion, clusterId: pd.clusterId, role: 'client', nodeId: 0 })
-  const aborts = new AbortWatch()
+  const aborts = new AbortListeners()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   const greet = (): Hello => ({
     protocolVersion,

@@ -1,5 +1,5 @@
 import type { Env, Timer } from '../../common/env.js'
-import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import type { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import { AbortedError, givenMsOf, TimeoutError, type TimeLimit } from '../errors.js'
 
 interface Limit extends TimeLimit {
@@ -18,12 +18,12 @@ interface Wait {
 // Hot path: measure changes with bench txn.
 export class Waits {
   readonly #env: Env
-  readonly #aborts: AbortWatch
+  readonly #aborts: AbortListeners
   readonly #waits = new Set<Wait>()
   #timer: Timer | undefined
   #timerAtMs = Infinity
 
-  constructor(env: Env, aborts: AbortWatch) {
+  constructor(env: Env, aborts: AbortListeners) {
     this.#env = env
     this.#aborts = aborts
   }

@@ -1,5 +1,5 @@
 import type { Env } from '../../common/env.js'
-import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import type { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import { withTimeLeft, type CallSettings } from './region-call.js'
 import { Waits } from '../flow/waits.js'
 
@@ -13,7 +13,7 @@ export class Gate {
   #passedVersion: number | undefined
 
   /** @param version  the check is repeated whenever this changes */
-  constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>, version = (): number => 0) {
+  constructor(env: Env, aborts: AbortListeners, check: () => Promise<void>, version = (): number => 0) {
     this.#version = version
     this.#env = env
     this.#waits = new Waits(env, aborts)

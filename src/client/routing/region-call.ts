@@ -10,7 +10,7 @@ import {
 } from '../../common/errors.js'
 import type { StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
-import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import type { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import { PdRefusedError, PdUnavailableError } from '../../pd/api.js'
 import type { CallFailure, CallResult, RpcChannel } from '../../transport/api.js'
 import { noExtras } from '../../wire/context.js'
@@ -106,7 +106,7 @@ export interface CallParts {
   readonly finder: RouteFinder
   readonly pool: StorePool
   readonly lifetime: Lifetime
-  readonly aborts: AbortWatch
+  readonly aborts: AbortListeners
   readonly localStores: LocalStores
   readonly retries: RetryPauses
   readonly refusals: Refusals

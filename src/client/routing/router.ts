@@ -1,7 +1,7 @@
 import type { Env, Timer } from '../../common/env.js'
 import type { Labels } from '../../meta/labels.js'
 import type { PdClient } from '../../pd/api.js'
-import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import type { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { RpcChannel } from '../../transport/api.js'
 import type { RpcName } from '../../wire/messages.js'
 import { Counts } from '../counts.js'
@@ -26,7 +26,7 @@ export interface RouterParts {
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
   readonly openTunnel?: OpenTunnel | undefined
-  readonly aborts: AbortWatch
+  readonly aborts: AbortListeners
   /** The client's location, most general label first. */
   readonly labels?: Labels | undefined
   readonly tracing?: Tracing | undefined

@@ -7,7 +7,7 @@
 import { fromUtf8 } from '../../common/encoding/bytes.js'
 import { physicalOf, type Ts } from '../../common/ids.js'
 import { clockToleranceMs, expiryQueuePrefix } from '../../meta/expiry-queue.js'
-import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { ClientParts } from '../client.js'
 import { openRouter } from '../routing/router.js'
 import { RetryableTxnError } from '../txn/errors.js'
@@ -64,7 +64,7 @@ export function firstSweptMs(
 export class RowSweeper {
   readonly #parts: ClientParts
   readonly #routing: ReturnType<typeof openRouter>
-  readonly #aborts = new AbortWatch()
+  readonly #aborts = new AbortListeners()
   readonly #keyspaces = new Map<number, TxnClient>()
   /** The keyspaces that wait for their turn. */
   readonly #waiting: (() => void)[] = []

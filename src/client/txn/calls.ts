@@ -3,7 +3,7 @@ import { tsLogicalBits, type StoreId, type Ts } from '../../common/ids.js'
 import { tsZero } from '../../common/keys/ts-codec.js'
 import { PdUnavailableError, type PdClient, type WallSample } from '../../pd/api.js'
 import { engineKeyOf } from '../../rawkv/codec.js'
-import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import type { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { GcStatus, RequestContext, Requests, Responses } from '../../wire/messages.js'
 import type { TxnRequests } from '../../wire/txn-messages.js'
 import type { Priority } from '../arguments.js'
@@ -51,7 +51,7 @@ export interface TxnParts {
   readonly env: Env
   readonly router: Router
   readonly pd: PdClient
-  readonly aborts: AbortWatch
+  readonly aborts: AbortListeners
   /** Makes stores fetch timestamps from PD for the client even where that saves no time. */
   readonly prefersStoreTimestamps?: boolean | undefined
 }
@@ -94,7 +94,7 @@ export class TxnCalls {
   get barrier(): WatchBarrier {
     return (this.#barrier ??= new WatchBarrier(this.env, this.#parts.pd))
   }
-  get aborts(): AbortWatch {
+  get aborts(): AbortListeners {
     return this.#parts.aborts
   }
 

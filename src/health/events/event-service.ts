@@ -9,7 +9,7 @@ import type { RpcName, RpcResult } from '../../wire/messages.js'
 import { requestRows } from '../../wire/requests.js'
 import { Observer } from './observer.js'
 import { senderText } from '../../meta/sender.js'
-import type { ClusterView } from './watch.js'
+import type { ClusterView } from './event-monitor.js'
 
 const observeMs = 1_000
 const changeRequests = requestRows.filter(({ work }) => work === 'change').map(({ name }) => name)

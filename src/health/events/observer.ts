@@ -5,10 +5,10 @@ import type { Leadership } from '../../pd/leadership.js'
 import type { MemberNode } from '../../pd/member-node.js'
 import type { ClusterEvent } from '../../wire/event-messages.js'
 import { eventOf, info, type Draft } from './draft.js'
-import { healthWatches } from './health-watches.js'
+import { healthMonitors } from './health-monitors.js'
 import { RegistryEvents } from './registry-events.js'
-import { adminWatches, storeStarts } from './state-watches.js'
-import type { ClusterView, Watch } from './watch.js'
+import { adminMonitors, storeStarts } from './state-monitors.js'
+import type { ClusterView, EventMonitor } from './event-monitor.js'
 
 /** Repairs are summed up in one event once they pause, and at least this often while they last. */
 const repairs = { pauseMs: 10_000, everyMs: 600_000 }
@@ -20,9 +20,9 @@ const namedRegionsMax = 8
 export class Observer {
   readonly #node: MemberNode
   readonly #logBackup: ClusterView['logBackup']
-  /** The recorded value of each subject by watch, including the changes that are not committed yet. */
+  /** The recorded value of each subject by monitor, including the changes that are not committed yet. */
   readonly #recorded = new Map<string, Map<string, string>>()
-  /** The values that have not lasted for their watch's `holdMs` yet, by condition. */
+  /** The values that have not lasted for their monitor's `holdMs` yet, by condition. */
   readonly #held = new Map<string, { readonly value: string; readonly sinceMs: number }>()
   readonly #registry: RegistryEvents
   #unsaved: readonly ClusterEvent[] = []
@@ -62,16 +62,16 @@ export class Observer {
     // The stores and settings that the cluster has when its history begins are no news.
     const isBaseline = this.#recorded.size === 0
     this.#seenChanges = changes
-    for (const watch of [storeStarts, ...adminWatches]) {
-      const drafts = this.#compare(watch, this.#view())
-      if (!isBaseline) this.#record(watch === storeStarts ? drafts : drafts.map(draft => ({ ...draft, by })))
+    for (const monitor of [storeStarts, ...adminMonitors]) {
+      const drafts = this.#compare(monitor, this.#view())
+      if (!isBaseline) this.#record(monitor === storeStarts ? drafts : drafts.map(draft => ({ ...draft, by })))
     }
   }
 
   observeHealth(): void {
     this.#record(this.#countRepairs())
     const view = this.#view()
-    for (const watch of healthWatches) this.#record(this.#compare(watch, view))
+    for (const monitor of healthMonitors) this.#record(this.#compare(monitor, view))
   }
 
   /** Fills in the name that the event's node has now. */
@@ -105,9 +105,9 @@ export class Observer {
     this.add(drafts.map(draft => this.located(eventOf(draft, clock.wallMs(), random))))
   }
 
-  #recordedOf(watch: string): Map<string, string> {
-    if (!this.#recorded.has(watch)) this.#recorded.set(watch, new Map())
-    return this.#recorded.get(watch)!
+  #recordedOf(monitor: string): Map<string, string> {
+    if (!this.#recorded.has(monitor)) this.#recorded.set(monitor, new Map())
+    return this.#recorded.get(monitor)!
   }
 
   #view(): ClusterView {
@@ -116,21 +116,21 @@ export class Observer {
     return { node: this.#node, leadership, isSettled, logBackup: this.#logBackup }
   }
 
-  /** Records a watch's new values. @returns their events */
-  #compare(watch: Watch, view: ClusterView): Draft[] {
-    const recorded = this.#recordedOf(watch.name)
-    const values = new Map(watch.read(view, subject => recorded.get(subject) ?? ''))
+  /** Records a monitor's new values. @returns their events */
+  #compare(monitor: EventMonitor, view: ClusterView): Draft[] {
+    const recorded = this.#recordedOf(monitor.name)
+    const values = new Map(monitor.read(view, subject => recorded.get(subject) ?? ''))
     for (const subject of recorded.keys()) if (!values.has(subject)) values.set(subject, '')
     const drafts: Draft[] = []
     for (const [subject, after] of values) {
-      const name = `${watch.name}/${subject}`
+      const name = `${monitor.name}/${subject}`
       const before = recorded.get(subject) ?? ''
       if (after === undefined || after === before) this.#held.delete(name)
-      else if (this.#hasLasted(name, after, watch.holdMs ?? 0)) {
+      else if (this.#hasLasted(name, after, monitor.holdMs ?? 0)) {
         if (after === '') recorded.delete(subject)
         else recorded.set(subject, after)
         this.#unsavedConditions.set(name, after)
-        const draft = watch.describe({ subject, before, after }, view)
+        const draft = monitor.describe({ subject, before, after }, view)
         if (draft !== undefined) drafts.push(draft)
       }
     }

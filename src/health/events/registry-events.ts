@@ -1,5 +1,5 @@
 /**
- * The events for new keyspaces and for changes of grants. A `Watch` would store a condition for each of them, and there can be tens of
+ * The events for new keyspaces and for changes of grants. An `EventMonitor` would store a condition for each of them, and there can be tens of
  * thousands. So a leader compares the registry with a copy in its memory, and a change just before its end can go unrecorded.
  */
 import { keyspaceOfEntry, keyspacesOf, type Keyspace } from '../../meta/keyspaces.js'
@@ -54,7 +54,7 @@ function ofGrant(registry: Registry, key: string, access: string | undefined): D
   )
 }
 
-/** state-watches.ts has the changes of a keyspace's state. */
+/** state-monitors.ts has the changes of a keyspace's state. */
 function ofKeyspace(before: Keyspace | undefined, after: Keyspace | undefined): Draft | undefined {
   if (after === undefined || after.state === 'removed') return undefined
   const subject = `keyspace ${after.name} (${after.id})`

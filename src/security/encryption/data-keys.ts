@@ -8,7 +8,7 @@ import { keysFileName } from '../../runtime/files/data-folder.js'
 import { logEncryptionOf } from '../../runtime/files/data-version.js'
 import { syncFolder } from '../../runtime/files/files.js'
 import { StartupError } from '../../runtime/process/startup-error.js'
-import type { SavedKeys } from './key-watch.js'
+import type { SavedKeys } from './key-monitor.js'
 import { decodeKeys, readKeysFile, writeKeysFile, type DataKey, type KeysFile } from './keys-file.js'
 import {
   describeSource,

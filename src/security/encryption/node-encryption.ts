@@ -8,7 +8,7 @@ import type { NativeRaftLog } from '../../engine/native-raft-log.js'
 import type { EncryptionSettings, MasterKeySource } from '../../config/encryption-fields.js'
 import { diskSpace } from '../../runtime/files/files.js'
 import type { DataKeys } from './data-keys.js'
-import { KeyWatch } from './key-watch.js'
+import { KeyMonitor } from './key-monitor.js'
 import { describeKey, describeSource, fingerprintOf, MasterKeyError } from './master-key.js'
 import type { EncryptionCommand, EncryptionReport } from './report.js'
 import { Rewrite } from './rewrite.js'
@@ -48,7 +48,7 @@ export class NodeEncryption {
   #rotationFailure: string | undefined
   /** At the last count. With a cipher it never grows. */
   #plaintextBytes: number | undefined
-  readonly #watch: KeyWatch
+  readonly #monitor: KeyMonitor
   #isClosed = false
 
   constructor(folder: string, keys: DataKeys, raftLog: NativeRaftLog, settings: EncryptionSettings) {
@@ -57,7 +57,7 @@ export class NodeEncryption {
     this.#raftLog = raftLog
     this.#settings = settings
     this.ring = keys.isNeeded ? keys.ring : undefined
-    this.#watch = new KeyWatch({
+    this.#monitor = new KeyMonitor({
       saved: () => keys.saved,
       settings: () => this.#settings,
       onChange: reason => {
@@ -75,7 +75,7 @@ export class NodeEncryption {
   get findings(): EncryptionFindings {
     const isOn = this.#keys.method !== 'plaintext'
     const plaintextBytes = isOn ? (this.#plaintextBytes ?? 0) : 0
-    return { isOn, keyLoss: this.#watch.loss, rotationFailure: this.#rotationFailure, plaintextBytes }
+    return { isOn, keyLoss: this.#monitor.loss, rotationFailure: this.#rotationFailure, plaintextBytes }
   }
 
   /** Starts the periodic check. Call it once the engine is open. */
@@ -90,7 +90,7 @@ export class NodeEncryption {
       dataKeys: keys.length,
     })
     void this.#check()
-    void this.#watch.check()
+    void this.#monitor.check()
   }
 
   get #fingerprint(): string | undefined {
@@ -104,7 +104,7 @@ export class NodeEncryption {
     this.#isMasterKeyDue = true
     if (this.ring === undefined) return
     await this.#check()
-    await this.#watch.check()
+    await this.#monitor.check()
   }
 
   /** @throws an Error whose message is for the operator */
@@ -115,7 +115,7 @@ export class NodeEncryption {
     if (['rotate', 'reseal'].includes(command.action) && this.#rotationFailure !== undefined) await this.#check()
     if (command.action === 'stop') await this.#rewrite?.stop()
     if (command.action === 'rewrite') this.#startRewrite(command.bytesPerSecond)
-    if (this.ring !== undefined) await this.#watch.check(command.action === 'reseal')
+    if (this.ring !== undefined) await this.#monitor.check(command.action === 'reseal')
     return await this.#inTurn(() => this.#report())
   }
 
@@ -123,7 +123,7 @@ export class NodeEncryption {
   async close(): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
-    this.#watch.close()
+    this.#monitor.close()
     await this.#rewrite?.stop()
     await this.#turn
   }
@@ -282,7 +282,7 @@ export class NodeEncryption {
       plaintextBytes: (bytes.get(plaintextKey) ?? 0) + leftBytes,
       damagedBytes: bytes.get(unknownKey) ?? 0,
       rewrite,
-      problem: [this.#rotationFailure, this.#watch.loss, left].filter(Boolean).join('; ') || null,
+      problem: [this.#rotationFailure, this.#monitor.loss, left].filter(Boolean).join('; ') || null,
     }
   }
 }

@@ -3,7 +3,7 @@ import type { OpenTunnel } from '../../client/routing/detour.js'
 import { createPdClient } from '../../client/pd-client.js'
 import type { WarningSink } from '../../client/warnings.js'
 import type { Env } from '../../common/env.js'
-import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { protocolVersion, type Hello } from '../../wire/messages.js'
@@ -32,7 +32,7 @@ export function channelsFrom(env: Env): (address: string) => RpcChannel {
 /** Assembles the client library on a simulated machine, as `connect` does on a real one. */
 export function connectFrom(env: Env, pdAddresses: readonly string[], options: Options): KarstClient {
   const { pdTimeoutMs, prefersStoreTimestamps = false, protocol, onWarning, keyspaceName, ...rest } = options
-  const aborts = new AbortWatch()
+  const aborts = new AbortListeners()
   const open = (address: string): RpcChannel => openChannel({ env, address, hello, aborts })
   if (protocol !== undefined) {
     const channelFor = (address: string): RpcChannel => protocol.toPd(open(address))

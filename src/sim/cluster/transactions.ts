@@ -8,7 +8,7 @@ import { engineKeyOfVersion, userKey, versionKey } from '../../mvcc/keys.js'
 import { decodeLock, lockInfo } from '../../mvcc/lock.js'
 import { decodeWrite, WriteType } from '../../mvcc/write.js'
 import { PdRefusedError, type PdClient } from '../../pd/api.js'
-import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { checkBank } from '../../verify/isolation/bank.js'
 import type { Finding, TxnLine } from '../../verify/isolation/history.js'
@@ -159,7 +159,7 @@ export class Transactions {
       env,
       pd,
       openChannel: protocol?.toStore ?? open,
-      aborts: new AbortWatch(),
+      aborts: new AbortListeners(),
       timeoutMs,
       lockTtlMs: world.plan.transactions.lockTtlMs,
       step: () => {

@@ -16,13 +16,13 @@ interface Sample {
 }
 
 /**
- * Checks that no two replicas hold a lease for the same key. Unlike LeaseWatch it compares key ranges, so it also covers splits and
+ * Checks that no two replicas hold a lease for the same key. Unlike LeaseOracle it compares key ranges, so it also covers splits and
  * merges, and it does not depend on how leases are granted.
  *
  * It is cheap enough to run after every event. Time alone only ends leases, so it samples just the stores that have run code, and
  * compares ranges only when one of them has gained a lease.
  */
-export class LeaseOverlapWatch<Holder extends LeaseHolder = LeaseHolder> {
+export class LeaseOverlapOracle<Holder extends LeaseHolder = LeaseHolder> {
   readonly #samples = new Map<Holder, Sample>()
 
   /** @param isExempt  true while this lease may be from before the holder's clock stood still */

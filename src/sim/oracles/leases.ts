@@ -35,7 +35,7 @@ interface RegionVoices {
  *   that one cannot be observed.
  * - A lease expires on time. CheckQuorum usually deposes a leader before the next election, which would hide a lease that is too long.
  */
-export class LeaseWatch {
+export class LeaseOracle {
   readonly #regions = new Map<number, RegionVoices>()
 
   /** @param leaseMsOf  the lease of a node's current process. Its vote guard is longer, so its responses support that lease. */

@@ -16,7 +16,7 @@ interface Change {
  * Reports the commit of each membership change at the first message that mentions it. The members change soon afterwards, and a
  * later check could no longer tell which quorum was required.
  */
-export class ChangeWatch {
+export class MemberChangeOracle {
   readonly #open = new Map<RegionId, Change[]>()
   readonly #begun = new Map<string, { readonly term: number; readonly atMs: number }>()
 

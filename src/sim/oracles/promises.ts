@@ -15,7 +15,7 @@ interface Epoch {
  * Checks that a follower does not campaign while its store supports the epoch of its promise. It reads promises from the lease
  * heartbeats and their responses, so it remembers those that a store has forgotten, and needs no election to complete.
  */
-export class PromiseWatch {
+export class PromiseOracle {
   /** The heartbeats with notices, by session and sequence number. */
   readonly #heartbeats = new Map<string, LeaseHeartbeat>()
   readonly #epochs = new Map<number, Epoch>()

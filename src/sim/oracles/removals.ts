@@ -17,7 +17,7 @@ interface Removal {
  * Checks that a leader persists the commit of a removal before the removed peer learns of it. That peer then destroys itself,
  * so a leader that lost the commit in a crash would wait for its vote forever.
  */
-export class RemovalWatch {
+export class RemovalOracle {
   readonly #removals = new Map<RegionId, Removal[]>()
 
   onLog(ops: readonly LogOp[]): void {

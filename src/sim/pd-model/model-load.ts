@@ -1,5 +1,5 @@
 import { singleKey } from '../../common/keys/request-range.js'
-import { BusyWatch } from '../../store/context/busy-watch.js'
+import { BusyMonitor } from '../../store/context/busy-monitor.js'
 import { LoadDivider } from '../../store/split/load-divider.js'
 import { keyOf, numberOf, type ModelRegion } from './model-region.js'
 import type { ModelStore } from './model-store.js'
@@ -36,7 +36,7 @@ export class ModelLoad {
   writeCost = { leader: 3, follower: 0.8 }
   reportsQueues = true
   readonly #model: PdModel
-  readonly #watches = new Map<ModelStore, { readonly watch: BusyWatch; busyMs: number }>()
+  readonly #monitors = new Map<ModelStore, { readonly monitor: BusyMonitor; busyMs: number }>()
   #recentRates: readonly (readonly number[])[] = []
   readonly #dividers = new Map<ModelRegion, LoadDivider>()
 
@@ -126,12 +126,12 @@ export class ModelLoad {
 
   #report(store: ModelStore, used: number): void {
     const { time } = this.#model
-    const own = this.#watches.get(store) ?? { watch: new BusyWatch(), busyMs: 0 }
-    this.#watches.set(store, own)
+    const own = this.#monitors.get(store) ?? { monitor: new BusyMonitor(), busyMs: 0 }
+    this.#monitors.set(store, own)
     own.busyMs += 1_000 * used ** this.busyExponent
-    if (own.watch.endSecond({ monotonicMs: () => time.now, wallMs: () => 0, busyMs: () => own.busyMs }))
+    if (own.monitor.endSecond({ monotonicMs: () => time.now, wallMs: () => 0, busyMs: () => own.busyMs }))
       store.heartbeatAtMs = time.now
-    store.busyPercent = own.watch.percent
+    store.busyPercent = own.monitor.percent
     store.queueMs = this.reportsQueues
       ? Math.min(queueMs.max, (queueMs.half * used) / Math.max(Number.EPSILON, 1 - used))
       : undefined

@@ -1,7 +1,7 @@
 import { type Entry, type Message, MessageType } from '../../raft/types.js'
 import { checkPromise } from '../oracles/durability.js'
 import { checkCommitQuorum, checkElectionQuorum, checkHeartbeat } from '../oracles/quorum.js'
-import { LeaseWatch, type LeaseClaim } from '../oracles/leases.js'
+import { LeaseOracle, type LeaseClaim } from '../oracles/leases.js'
 import { type LogView, RaftSafety } from '../oracles/raft-safety.js'
 import { OracleFailure } from '../failure.js'
 import type { LogOp } from '../../engine/log-records.js'
@@ -27,7 +27,7 @@ interface Seen {
 /** The safety checks of a raft-level run. */
 export class RaftLevelOracles {
   readonly safety = new RaftSafety()
-  readonly leases: LeaseWatch
+  readonly leases: LeaseOracle
   readonly #newLeaders: { readonly peer: RaftPeer; readonly term: number }[] = []
   readonly #seen = new WeakMap<RaftPeer, Seen>()
   /** index → the hash of everything applied up to it, and the configuration at that point */
@@ -35,7 +35,7 @@ export class RaftLevelOracles {
   #checks = 0
 
   constructor(readonly view: RaftLevelView) {
-    this.leases = new LeaseWatch(() => view.leaseMs)
+    this.leases = new LeaseOracle(() => view.leaseMs)
   }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[]): void {

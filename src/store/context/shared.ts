@@ -16,10 +16,10 @@ import { Flushes } from './flushes.js'
 import { LeaderChoice } from './leader-choice.js'
 import { Neighbours } from './neighbours.js'
 import type { Peer } from '../replica/peer.js'
-import { BusyWatch } from './busy-watch.js'
+import { BusyMonitor } from './busy-monitor.js'
 import { ForegroundLoad } from './foreground-load.js'
 import { DiskStates } from './disk-states.js'
-import { LatencyWatch } from './latency-watch.js'
+import { LatencyMonitor } from './latency-monitor.js'
 import { Horizons } from './horizons.js'
 import { Observers } from './observers.js'
 import { Pins } from './pins.js'
@@ -93,13 +93,13 @@ export class StoreShared {
   /** Regions whose old entries were cached for a leader transfer to this store; see LogWarming. */
   readonly warmedLogs = new Set<RegionId>()
   readonly traffic: TrafficMeter
-  readonly busy = new BusyWatch()
+  readonly busy = new BusyMonitor()
   readonly foreground: ForegroundLoad
   readonly budget: BackgroundBudget
   readonly conditions = new ConditionTracker()
   readonly disks: DiskStates
-  readonly syncLatency: LatencyWatch
-  readonly applyLatency: LatencyWatch
+  readonly syncLatency: LatencyMonitor
+  readonly applyLatency: LatencyMonitor
   readonly onUnreadable: StoreHooks['onUnreadable']
   readonly onReadFailed: StoreHooks['onReadFailed']
   /** The store is transferring its leaders before it stops. */
@@ -129,8 +129,8 @@ export class StoreShared {
     const { engine, evaluator, diskTimes } = deps
     this.traffic = new TrafficMeter(deps.env.clock.monotonicMs())
     this.disks = new DiskStates(deps.storeId)
-    this.syncLatency = new LatencyWatch(deps.env.clock)
-    this.applyLatency = new LatencyWatch(deps.env.clock)
+    this.syncLatency = new LatencyMonitor(deps.env.clock)
+    this.applyLatency = new LatencyMonitor(deps.env.clock)
     this.foreground = new ForegroundLoad({
       hasRequests: () => this.activeLeaders.size > 0,
       work: () => {

@@ -8,7 +8,7 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { noOptions } from '../replica/propose/write-ledger.js'
-import { endWatch, WriteWatch } from '../replica/propose/write-watch.js'
+import { stopTracking, WriteTracker } from '../replica/propose/write-tracker.js'
 
 const knobs = {
   /** Limits of one page of a sweep: rows and key bytes. */
@@ -17,7 +17,7 @@ const knobs = {
   /** Regions whose expiry statistics are checked in one turn. */
   sliceRegions: knob('store.sweep.regions', { usual: 64, least: 1 }),
   /** Bytes of writes to a region that are tracked while a page is read. With more, the sweep stops and a later round resumes it. */
-  watchedBytesMax: knob('store.sweep.watched-bytes', { usual: 4 << 20, least: 0 }),
+  trackedBytesMax: knob('store.sweep.watched-bytes', { usual: 4 << 20, least: 0 }),
 }
 
 type Shared = Pick<StoreShared, 'budget' | 'engine' | 'env' | 'guarded' | 'later' | 'peers' | 'ttlClock'>
@@ -155,16 +155,16 @@ export class ExpirySweeper {
     return { peer, region, start, end, rowsMax, rowBytes, untilMs: nowMs }
   }
 
-  /** Reads the next page, as soon as all writes that were proposed before the watch began are visible. */
+  /** Reads the next page, as soon as all writes that were proposed before tracking began are visible. */
   #page(sweep: Sweep): void {
     const { peer } = sweep
     const waitMs = this.#shared.budget.waitMs('sweep')
     if (waitMs > 0) return this.#shared.later(waitMs, () => this.#page(sweep))
     const sinceMs = this.#shared.env.clock.monotonicMs()
-    const watch = new WriteWatch(peer, this.#limits.watchedBytesMax)
+    const tracker = new WriteTracker(peer, this.#limits.trackedBytesMax)
     const read = (): void => {
-      if (peer.isRemoved || !watch.isGoodFor(peer)) return this.#end(sweep)
-      if ((peer.state?.visibleIndex ?? 0) < watch.floor) return this.#shared.later(1, read)
+      if (peer.isRemoved || !tracker.isGoodFor(peer)) return this.#end(sweep)
+      if ((peer.state?.visibleIndex ?? 0) < tracker.floor) return this.#shared.later(1, read)
       const scan = this.#shared.engine.scanLater(
         {
           cf: Cf.Default,
@@ -178,7 +178,7 @@ export class ExpirySweeper {
         result => {
           this.#shared.guarded(() => {
             // A failed scan only leaves the rows in place. Client reads will report the damage.
-            if (result.ok) this.#shared.budget.run('sweep', () => this.#sweep(sweep, watch, result.value, sinceMs))
+            if (result.ok) this.#shared.budget.run('sweep', () => this.#sweep(sweep, tracker, result.value, sinceMs))
             else this.#end(sweep)
           })
         },
@@ -188,11 +188,11 @@ export class ExpirySweeper {
     read()
   }
 
-  #sweep(sweep: Sweep, watch: WriteWatch, page: ScanPage, sinceMs: number): void {
+  #sweep(sweep: Sweep, tracker: WriteTracker, page: ScanPage, sinceMs: number): void {
     const { peer, region } = sweep
     const nowMs = this.#nowMs()
     const expired = page.rows.filter(row => this.#rows.isExpired(row, nowMs)).map(({ key }) => key)
-    const keys = watch.untouched(expired)
+    const keys = tracker.untouched(expired)
     const goOn = (): void => {
       this.#pause(sweep, page, sinceMs)
     }
@@ -201,7 +201,7 @@ export class ExpirySweeper {
     for (const key of keys) writer.del(Cf.Default, key)
     const records = writer.finish()
     this.#shared.budget.chargeBytes('sweep', records.length)
-    const isProposed = peer.proposeWatched(watch, {
+    const isProposed = peer.proposeTracked(tracker, {
       records,
       bytes: records.length,
       version: region.epoch.version,
@@ -219,7 +219,7 @@ export class ExpirySweeper {
 
   /** Schedules the next page after a pause, which leaves most of the time to other work. */
   #pause(sweep: Sweep, page: ScanPage, sinceMs: number): void {
-    endWatch(sweep.peer)
+    stopTracking(sweep.peer)
     const last = page.rows[page.rows.length - 1]
     if (page.resume !== undefined) sweep.start = page.resume
     else if (page.more && last !== undefined) sweep.start = new Uint8Array([...last.key, 0])
@@ -236,7 +236,7 @@ export class ExpirySweeper {
 
   /** Ends a sweep. A later round, or another leader, deletes any remaining rows. */
   #end({ peer }: Sweep): void {
-    endWatch(peer)
+    stopTracking(peer)
     this.#next()
   }
 }

@@ -1,10 +1,10 @@
 /** A store's detectors: pure functions from its measurements to signs of conditions (meta/conditions.ts). */
 import type { Sign } from '../../meta/condition-tracker.js'
-import type { DiskWatch } from './disk-watch.js'
+import type { DiskMonitor } from './disk-monitor.js'
 
 /** What a store has measured at one poll. A latency of 0 is unmeasured. */
 export interface Vitals {
-  readonly disk: Pick<DiskWatch, 'isFull' | 'isCritical' | 'shortage'>
+  readonly disk: Pick<DiskMonitor, 'isFull' | 'isCritical' | 'shortage'>
   /** How long a log sync has been in progress without any completing. */
   readonly hungMs: number
   /** How long a read of the engine's files has not returned. */

@@ -9,10 +9,10 @@ import type { HandOver } from '../leadership/hand-over.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Turn } from '../loop/turn.js'
 import { hungMsMin, signsOf, type Vitals } from './detectors.js'
-import type { DiskWatch } from './disk-watch.js'
+import type { DiskMonitor } from './disk-monitor.js'
 import { LeaderEviction } from './leader-eviction.js'
-import { LoopWatch } from './loop-watch.js'
-import { ReadWatch } from './read-watch.js'
+import { LoopMonitor } from './loop-monitor.js'
+import { ReadMonitor } from './read-monitor.js'
 
 type Shared = Pick<
   StoreShared,
@@ -40,7 +40,7 @@ interface HealthMonitorPorts {
   readonly shared: Shared
   readonly turn: Turn
   readonly handOver: HandOver
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
 }
 
 /**
@@ -50,8 +50,8 @@ interface HealthMonitorPorts {
 export class HealthMonitor {
   readonly #ports: HealthMonitorPorts
   readonly #eviction: LeaderEviction
-  readonly #reads: ReadWatch
-  readonly loop = new LoopWatch()
+  readonly #reads: ReadMonitor
+  readonly loop = new LoopMonitor()
   /** The number of completed syncs at the last poll, if one was in progress then. */
   #syncsWhileWaiting: number | undefined
   #unflushedMs = 0
@@ -62,7 +62,7 @@ export class HealthMonitor {
 
   constructor(ports: HealthMonitorPorts) {
     this.#ports = ports
-    this.#reads = new ReadWatch(ports.shared.deps.engine)
+    this.#reads = new ReadMonitor(ports.shared.deps.engine)
     this.#eviction = new LeaderEviction(ports.shared, ports.handOver, ports.turn)
   }
 

@@ -41,7 +41,7 @@ function doubtedVoters({ env, config, neighbours }: Shared, leader: Peer): PeerR
 }
 
 /** Counts the replicas that lack committed entries and receive none, by comparing each scrape of the metrics with the earlier ones. */
-export class LagWatch {
+export class LagMonitor {
   #doubted = new Map<PeerId, { readonly match: number; readonly sinceMs: number }>()
 
   /** A leader counts its followers on connected stores. A replica that has lost entries counts itself. */

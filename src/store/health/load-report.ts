@@ -1,6 +1,6 @@
 import { busiestMax, slowMsMin, type RegionFlow, type StoreLoad } from '../../wire/schedule-messages.js'
-import type { BusyWatch } from '../context/busy-watch.js'
-import type { LatencyWatch } from '../context/latency-watch.js'
+import type { BusyMonitor } from '../context/busy-monitor.js'
+import type { LatencyMonitor } from '../context/latency-monitor.js'
 import type { StoreShared } from '../context/shared.js'
 
 type Shared = Pick<
@@ -11,7 +11,7 @@ type Shared = Pick<
 /** On a busy store, a latency below this may be the event loop's and not the disk's, so it counts as unmeasured. */
 const busyLatencyMsMin = 2_000
 
-export const diskMsOf = ({ ms }: LatencyWatch, { wasBusy }: BusyWatch): number =>
+export const diskMsOf = ({ ms }: LatencyMonitor, { wasBusy }: BusyMonitor): number =>
   wasBusy && ms < busyLatencyMsMin ? 0 : ms
 
 /** Call it once a second. @returns whether the store is so busy, or its disk so slow, that PD should be informed at once */

@@ -2,7 +2,7 @@ import { emptyBytes, toHex } from '../../common/encoding/bytes.js'
 import type { ServerError } from '../../common/errors.js'
 import { Cf, type IngestFailure } from '../../engine/api.js'
 import { BatchWriter } from '../../engine/batch-writer.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { busy, invalid } from './limits.js'
@@ -11,7 +11,7 @@ import type { HeldFile, StagedFiles } from './staged-files.js'
 export interface IngestCheckPorts {
   readonly shared: Pick<StoreShared, 'deps' | 'engine' | 'env' | 'guarded' | 'onUnreadable'>
   readonly files: StagedFiles
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
 }
 
 /**

@@ -10,7 +10,7 @@ import type { Cf, StagedFile } from '../../engine/api.js'
 import type { RequestContext, Requests } from '../../wire/messages.js'
 import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
-import { overtakeAll } from '../replica/propose/write-watch.js'
+import { overtakeAll } from '../replica/propose/write-tracker.js'
 import { epochNotMatch, leaderFor, type PeerLookup } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Done, PreparedIngest, ProposeOptions, Visit, WalkDone } from '../ingest-api.js'
@@ -254,7 +254,7 @@ export class IngestProposal implements PreparedIngest {
       done(err(region.epoch.version === epoch.version ? changed : epochNotMatch(shared, region, epoch.version)))
     })
     if (!isProposed) return peer.dropReason()
-    // Invalidate the expiry sweeper's watch and pending raw range deletes, which must have seen every write since their read.
+    // Invalidate the expiry sweeper's tracker and pending raw range deletes, which must have seen every write since their read.
     overtakeAll(peer, index)
     shared.env.failpoint('ingest.proposed')
     markDirty(peer)

@@ -7,7 +7,7 @@ import { tsZero } from '../../common/keys/ts-codec.js'
 import { err, ok, type Result } from '../../common/result.js'
 import type { RpcHandler } from '../../transport/api.js'
 import type { RequestContext } from '../../wire/messages.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import { leaderFor } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
 import { SnapshotRequests } from './snapshot-requests.js'
@@ -28,7 +28,7 @@ export interface IngestPorts
   extends Pick<IngestApplyPorts, 'mergeTargetOf' | 'onIngested'>,
     Omit<ProposalPorts, 'files' | 'room'> {
   readonly shared: StoreShared
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
   readonly keepsFor: KeepsFor
 }
 

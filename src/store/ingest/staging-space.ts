@@ -1,5 +1,5 @@
 import type { ServerError } from '../../common/errors.js'
-import type { DiskWatch, SpaceClaim } from '../health/disk-watch.js'
+import type { DiskMonitor, SpaceClaim } from '../health/disk-monitor.js'
 import type { StoreShared } from '../context/shared.js'
 import { ingestLimits, Priority, startAgain } from './limits.js'
 import type { StagedFiles } from './staged-files.js'
@@ -38,13 +38,13 @@ const claimed = (holders: readonly SpaceHolder[]): number => holders.reduce((sum
 export class StagingSpace {
   readonly #shared: Shared
   readonly #files: StagedFiles
-  readonly #disk: DiskWatch
+  readonly #disk: DiskMonitor
   /** Oldest first. */
   readonly #holders = new Set<SpaceHolder>()
   readonly #requests = new Map<SpaceHolder, Request>()
   #isServing = false
 
-  constructor(shared: Shared, files: StagedFiles, disk: DiskWatch) {
+  constructor(shared: Shared, files: StagedFiles, disk: DiskMonitor) {
     this.#shared = shared
     this.#files = files
     this.#disk = disk

@@ -9,7 +9,7 @@ import {
 } from '../../meta/files/staged-rows.js'
 import type { TikvFile, TikvRange } from '../../meta/files/tikv-file.js'
 import type { ConversionStep, FileDone, StagedFile, StagedFileWriter } from '../../engine/api.js'
-import type { SpaceClaim } from '../health/disk-watch.js'
+import type { SpaceClaim } from '../health/disk-monitor.js'
 import type { StoreShared } from '../context/shared.js'
 import type { Done, FileUpload } from '../ingest-api.js'
 import type { IngestPace } from './ingest-pace.js'

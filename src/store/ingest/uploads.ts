@@ -1,6 +1,6 @@
 import type { ServerError } from '../../common/errors.js'
 import { err, ok, type Result } from '../../common/result.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import type { StoreShared } from '../context/shared.js'
 import type { FileTarget } from '../ingest-api.js'
 import type { IngestPace } from './ingest-pace.js'
@@ -14,10 +14,10 @@ type Shared = Pick<StoreShared, 'config' | 'deps' | 'engine' | 'env' | 'guarded'
 /** The files that a store is writing, and the limits on their number. */
 export class Uploads {
   readonly #ports: UploadPorts
-  readonly #disk: DiskWatch
+  readonly #disk: DiskMonitor
   readonly #open = new Set<Upload>()
 
-  constructor(shared: Shared, files: StagedFiles, pace: IngestPace, disk: DiskWatch) {
+  constructor(shared: Shared, files: StagedFiles, pace: IngestPace, disk: DiskMonitor) {
     const space = new StagingSpace(shared, files, disk)
     this.#ports = { shared, files, pace, space, onClosed: upload => void this.#open.delete(upload) }
     this.#disk = disk

@@ -4,7 +4,7 @@ import type { RegionId } from '../../common/ids.js'
 import type { LogSpace, RaftLog } from '../../engine/api.js'
 import type { KeptLog } from '../../wire/raft-messages.js'
 import { storeLimits } from '../config.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { estimateSizes } from '../context/region-size.js'
@@ -63,7 +63,7 @@ class Lag implements KeptRegion {
 export class KeptEntries {
   readonly #shared: Shared
   readonly #needs: LogNeeds
-  readonly #disk: Pick<DiskWatch, 'logVolume'>
+  readonly #disk: Pick<DiskMonitor, 'logVolume'>
   readonly #lags = new Map<Peer, Lag>()
   /** Nothing is kept for a member that lacks this index. */
   readonly #givenUp = new WeakMap<Peer, number>()
@@ -76,7 +76,7 @@ export class KeptEntries {
   /** When a key rotation began to wait for the log; Infinity if none does. */
   #rotatingSinceMs = Infinity
 
-  constructor(shared: Shared, needs: LogNeeds, disk: Pick<DiskWatch, 'logVolume'>) {
+  constructor(shared: Shared, needs: LogNeeds, disk: Pick<DiskMonitor, 'logVolume'>) {
     this.#shared = shared
     this.#needs = needs
     this.#disk = disk

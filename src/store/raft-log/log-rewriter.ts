@@ -1,7 +1,7 @@
 import { isUnreadable } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import type { StoreShared } from '../context/shared.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import { rewriteBytesMax } from './retention.js'
 
 type Shared = Pick<StoreShared, 'guarded' | 'log' | 'warnUnreadable'>
@@ -12,11 +12,11 @@ type Shared = Pick<StoreShared, 'guarded' | 'log' | 'warnUnreadable'>
  */
 export class LogRewriter {
   readonly #shared: Shared
-  readonly #disk: Pick<DiskWatch, 'rewritableBytes'>
+  readonly #disk: Pick<DiskMonitor, 'rewritableBytes'>
   /** A batch is being read, or is not durable yet. */
   #isBusy = false
 
-  constructor(shared: Shared, disk: Pick<DiskWatch, 'rewritableBytes'>) {
+  constructor(shared: Shared, disk: Pick<DiskMonitor, 'rewritableBytes'>) {
     this.#shared = shared
     this.#disk = disk
   }

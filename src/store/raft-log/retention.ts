@@ -7,7 +7,7 @@
  */
 import { assert } from '../../common/assert.js'
 import type { StoreConfig } from '../api.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 
 /** The memory of an entry in the log's index, with the allocator's overhead. */
 export const indexBytesPerEntry = 32
@@ -41,7 +41,11 @@ export interface Budget {
   readonly indexBytes: number
 }
 
-export function budgetOf(config: StoreConfig, { freeBytes, stores }: DiskWatch['logVolume'], logBytes: number): Budget {
+export function budgetOf(
+  config: StoreConfig,
+  { freeBytes, stores }: DiskMonitor['logVolume'],
+  logBytes: number,
+): Budget {
   const statedBytes = config.statedLogBytesMax / stores
   const diskBytes = (freeBytes / stores + logBytes) / freeSpaceShare
   const healthyBytes = Math.floor(Math.min(config.logGcBytesLimit, statedBytes, Math.max(logBytesMin, diskBytes)))

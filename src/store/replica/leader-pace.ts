@@ -7,7 +7,7 @@ import { storeLimits } from '../config.js'
 export interface PaceContext {
   readonly voteGuard: VoteGuard
   readonly ticks: Ticks
-  /** The event loop's utilization; see BusyWatch. */
+  /** The event loop's utilization; see BusyMonitor. */
   readonly busy: { readonly percent: number | undefined }
 }
 

@@ -2,7 +2,7 @@ import type { ServerError } from '../../common/errors.js'
 import type { RegionId } from '../../common/ids.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import type { Quarantine } from '../health/quarantine.js'
 import type { Lifecycle } from '../membership/lifecycle.js'
 import { hasTaken, mergedInto, type MergeFacts } from '../replica/apply/merge-records.js'
@@ -19,7 +19,7 @@ export interface ArrivalPorts {
   readonly lifecycle: Lifecycle
   readonly receiver: SnapshotReceiver
   readonly installer: SnapshotInstaller
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
   readonly quarantine: Quarantine
   /** Steps a message on a peer's Raft node. */
   readonly step: (peer: Peer, envelope: RaftEnvelope) => void

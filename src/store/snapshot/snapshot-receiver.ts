@@ -5,7 +5,7 @@ import { MessageType } from '../../raft/types.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
 import type { StoreApi } from '../api.js'
 import { storeLimits } from '../config.js'
-import type { SpaceClaim } from '../health/disk-watch.js'
+import type { SpaceClaim } from '../health/disk-monitor.js'
 import type { StoreShared } from '../context/shared.js'
 import { decodeSnapshotData } from '../replica/apply/state-records.js'
 

@@ -10,9 +10,9 @@ import { KeptEntries } from '../raft-log/kept-entries.js'
 import { LogNeeds } from '../raft-log/log-needs.js'
 import { Reclaimer } from '../gc/reclaimer.js'
 import { VersionCollector } from '../gc/version-collector.js'
-import { ApplyWatch } from '../health/apply-watch.js'
+import { ApplyMonitor } from '../health/apply-monitor.js'
 import { CheckPoints } from '../health/check-points.js'
-import { DiskWatch } from '../health/disk-watch.js'
+import { DiskMonitor } from '../health/disk-monitor.js'
 import { Quarantine } from '../health/quarantine.js'
 import { Operators } from '../heartbeat/operators.js'
 import { RegionHeartbeats } from '../heartbeat/region-heartbeats.js'
@@ -52,11 +52,11 @@ export class StoreParts {
   readonly reclaimer: Reclaimer
   readonly clearedRanges: ClearedRanges
   readonly pressure: WritePressure
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
   readonly needs: LogNeeds
   readonly kept: KeptEntries
   readonly catchUp: CatchUp
-  readonly applyWatch: ApplyWatch
+  readonly applyMonitor: ApplyMonitor
   readonly splits: Splits
   readonly splitChecker: SplitChecker
   readonly loads: LoadSplits
@@ -100,7 +100,7 @@ export class StoreParts {
     const context = (this.context = this.#peerContext())
     const turn = (this.turn = new Turn(shared, this.#turnEvents()))
     const diskSpace = () => deps.diskSpace?.(true)
-    const disk = (this.disk = new DiskWatch(deps.storeId, deps.config.reserveDiskBytes, diskSpace, shared.disks))
+    const disk = (this.disk = new DiskMonitor(deps.storeId, deps.config.reserveDiskBytes, diskSpace, shared.disks))
     this.needs = new LogNeeds(shared)
     const kept = (this.kept = new KeptEntries(shared, this.needs, disk))
     this.catchUp = new CatchUp(shared, { markDirty, onPendingChanged: changed })
@@ -153,7 +153,7 @@ export class StoreParts {
       mergeTargetOf: peer => merges.mergeTargetOf(peer),
       onIngested: peer => this.#onIngested(peer),
     }))
-    this.applyWatch = new ApplyWatch(shared, ingests.apply)
+    this.applyMonitor = new ApplyMonitor(shared, ingests.apply)
     this.router = new RaftRouter({ shared, turn, lifecycle, leases, heartbeats, ingests, disk })
     this.checks = new CheckPoints(shared, turn, quarantine)
     this.unsafeRecovery = new UnsafeRecovery({

@@ -2,7 +2,7 @@ import type { StoreId } from '../../common/ids.js'
 import { MessageType } from '../../raft/types.js'
 import { isLeaseEnvelope } from '../../wire/lease-heartbeat.js'
 import type { RaftEnvelope } from '../../wire/messages.js'
-import type { DiskWatch } from '../health/disk-watch.js'
+import type { DiskMonitor } from '../health/disk-monitor.js'
 import type { RegionHeartbeats } from '../heartbeat/region-heartbeats.js'
 import type { Ingests } from '../ingest/ingests.js'
 import type { StoreLeases } from '../liveness/store-leases.js'
@@ -21,7 +21,7 @@ export interface RouterPorts {
   readonly leases: StoreLeases
   readonly heartbeats: RegionHeartbeats
   readonly ingests: Ingests
-  readonly disk: DiskWatch
+  readonly disk: DiskMonitor
 }
 
 /** Delivers incoming Raft messages, and changes of the connections that carry them, to the peers. */

@@ -19,7 +19,7 @@ import type {
   StoreDependencies,
 } from '../api.js'
 import { validateStoreConfig } from '../config.js'
-import { lagSuspects, LagWatch } from '../health/lag-suspects.js'
+import { lagSuspects, LagMonitor } from '../health/lag-suspects.js'
 import { leave } from './leave.js'
 import { storeMetrics, storeStats } from './metrics.js'
 import { StoreParts } from './parts.js'
@@ -43,7 +43,7 @@ export function createStore(deps: StoreDependencies): StoreApi {
  * They mark peers dirty, and `Turn` does the resulting work.
  */
 class Store implements StoreApi {
-  readonly #lagWatch = new LagWatch()
+  readonly #lagMonitor = new LagMonitor()
   readonly #parts: StoreParts
   readonly #shared: StoreShared
   readonly #deletedRowsMax: number
@@ -300,7 +300,7 @@ class Store implements StoreApi {
   }
 
   metrics(): Readonly<Record<string, number>> {
-    const behind = this.#lagWatch.metrics(this.#shared, peer => this.#parts.ingests.snapshots.hasLostEntries(peer))
+    const behind = this.#lagMonitor.metrics(this.#shared, peer => this.#parts.ingests.snapshots.hasLostEntries(peer))
     return { ...storeMetrics(this.#parts, this.#startupReads), ...behind }
   }
 }

@@ -127,7 +127,7 @@ export class StoreTimers {
   }
 
   readonly #poll = (): void => {
-    const { shared, turn, applyWatch, quarantine, disk, snapshots, ingests, checks, lifecycle, catchUp } = this.#parts
+    const { shared, turn, applyMonitor, quarantine, disk, snapshots, ingests, checks, lifecycle, catchUp } = this.#parts
     const { env, engine } = shared
     const now = env.clock.monotonicMs()
     const stats = engine.stats()
@@ -140,7 +140,7 @@ export class StoreTimers {
     const hasLoadChanged = sampleLatency(shared)
     const hasHealthChanged = this.#health.run(stats)
     const hasLinkChanged = shared.neighbours.poll()
-    const hasStallChanged = applyWatch.poll(now)
+    const hasStallChanged = applyMonitor.poll(now)
     if (hasLoadChanged || hasHealthChanged || hasLinkChanged || hasStallChanged) this.#sendStoreHeartbeat()
     shared.pins.poll(now)
     quarantine.poll()

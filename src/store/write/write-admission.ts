@@ -5,7 +5,7 @@ import { Stage } from '../../common/metrics/request-trace.js'
 import { err } from '../../common/result.js'
 import type { RequestContext } from '../../wire/messages.js'
 import { containOptions } from '../context/contained-callbacks.js'
-import { isAllDeletes, type DiskWatch } from '../health/disk-watch.js'
+import { isAllDeletes, type DiskMonitor } from '../health/disk-monitor.js'
 import type { Peer } from '../replica/peer.js'
 import { leaderFor, stoppedError, stuckError, type PeerLookup } from '../context/requests.js'
 import type { StoreShared } from '../context/shared.js'
@@ -20,10 +20,10 @@ type Shared = PeerLookup &
 export class WriteAdmission {
   readonly #shared: Shared
   readonly #pressure: WritePressure
-  readonly #disk: DiskWatch
+  readonly #disk: DiskMonitor
   readonly #loads: LoadSplits
 
-  constructor(shared: Shared, pressure: WritePressure, disk: DiskWatch, loads: LoadSplits) {
+  constructor(shared: Shared, pressure: WritePressure, disk: DiskMonitor, loads: LoadSplits) {
     this.#shared = shared
     this.#pressure = pressure
     this.#disk = disk

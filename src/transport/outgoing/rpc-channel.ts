@@ -9,7 +9,7 @@ import { FrameWriter } from '../../wire/frame-writer.js'
 import type { Hello, Requests, RpcName } from '../../wire/messages.js'
 import { queueReportOf } from '../../wire/queue-report.js'
 import type { CallFailure, CallOptions, CallResult, NodeRef, RpcChannel } from '../api.js'
-import { AbortWatch } from './abort-watch.js'
+import { AbortListeners } from './abort-listeners.js'
 import { Backoff } from './backoff.js'
 import { nodeMismatch, type ClusterSecret } from '../auth/handshake.js'
 import { senderKnobs, transportLimits } from '../limits.js'
@@ -28,7 +28,7 @@ export interface ChannelOptions {
   /** Set for a store or PD member, which authenticates both itself and the server. */
   readonly secret?: ClusterSecret | undefined
   /** Listens to the calls' abort signals. Channels that use the same signals should share one. Default: a new one. */
-  readonly aborts?: AbortWatch | undefined
+  readonly aborts?: AbortListeners | undefined
   /** The path state, shared by a node's connections to one other node. Default: a new one. */
   readonly path?: PeerPath | undefined
   /** Compresses a node's requests to a node in another zone. */
@@ -84,7 +84,7 @@ class Channel implements RpcChannel, LinkOwner {
   readonly #hello: () => Hello
   readonly #secret: ClusterSecret | undefined
   readonly #backoff: Backoff
-  readonly #aborts: AbortWatch
+  readonly #aborts: AbortListeners
   readonly #writer = new FrameWriter()
   readonly #decoder = new FrameDecoder()
   readonly #log: LinkLog
@@ -117,7 +117,7 @@ class Channel implements RpcChannel, LinkOwner {
     this.#log = new LinkLog(options.env, options.address)
     this.#path = options.path ?? new PeerPath()
     this.#compression = options.compression
-    this.#aborts = options.aborts ?? new AbortWatch()
+    this.#aborts = options.aborts ?? new AbortListeners()
   }
 
   get isConnected(): boolean {

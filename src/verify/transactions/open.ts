@@ -2,7 +2,7 @@ import { createPdClient } from '../../client/pd-client.js'
 import { noLog } from '../../runtime/process/logging.js'
 import { commandTls } from '../../security/command-tls.js'
 import { openClientEnv } from '../../client/connect/client-env.js'
-import { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { RpcChannel } from '../../transport/api.js'
 import { openChannel } from '../../transport/outgoing/rpc-channel.js'
 import { protocolVersion, type Hello } from '../../wire/messages.js'
@@ -31,7 +31,7 @@ export function openTxnClient(
     env,
     pd,
     openChannel: open,
-    aborts: new AbortWatch(),
+    aborts: new AbortListeners(),
     timeoutMs,
     lockTtlMs,
     step,

@@ -1,5 +1,5 @@
 import type { KeyRange } from '../../common/keys/key-range.js'
-import type { AbortWatch } from '../../transport/outgoing/abort-watch.js'
+import type { AbortListeners } from '../../transport/outgoing/abort-listeners.js'
 import type { ReadFrom } from '../../client/arguments.js'
 import { openRouter, type Router } from '../../client/routing/router.js'
 import type { StorePool } from '../../client/routing/store-pool.js'
@@ -17,7 +17,7 @@ export interface Place {
   readonly env: Env
   readonly pd: PdClient
   readonly openChannel: (address: string) => RpcChannel
-  readonly aborts: AbortWatch
+  readonly aborts: AbortListeners
   readonly timeoutMs: number
   /** Called before and after each request. It may throw, to simulate a client crash at that point. */
   readonly step: () => void

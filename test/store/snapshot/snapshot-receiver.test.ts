@@ -11,7 +11,7 @@ import { MemEngine } from '../../../src/engine/mem-engine.js'
 import { message } from '../../../src/raft/message.js'
 import { MessageType } from '../../../src/raft/types.js'
 import { noMerges } from '../../../src/store/replica/apply/merge-records.js'
-import { DiskWatch } from '../../../src/store/health/disk-watch.js'
+import { DiskMonitor } from '../../../src/store/health/disk-monitor.js'
 import type { StoreShared } from '../../../src/store/context/shared.js'
 import { SnapshotReceiver } from '../../../src/store/snapshot/snapshot-receiver.js'
 import { encodeSnapshotData } from '../../../src/store/replica/apply/state-records.js'
@@ -41,7 +41,7 @@ function receiver(
     }),
   }
   const engine = failure === undefined ? new MemEngine({ defer: run => runs.push(run) }) : failing
-  const disk = new DiskWatch(self, 0, () => ({
+  const disk = new DiskMonitor(self, 0, () => ({
     capacityBytes: freeBytes,
     availableBytes: freeBytes,
     quotaBytes: freeBytes,
@@ -182,7 +182,7 @@ t.test('a failed write makes the sender back off, and only a full disk is report
 })
 
 t.test('an ingested file that is kept for a lagging replica takes no space from a snapshot', t => {
-  const disk = new DiskWatch(self, 10, () => ({ capacityBytes: 200, availableBytes: 100, quotaBytes: 100 }))
+  const disk = new DiskMonitor(self, 10, () => ({ capacityBytes: 200, availableBytes: 100, quotaBytes: 100 }))
   // The quota already lacks the 60 bytes that the engine has ingested.
   disk.sealed = { bytes: 80, spentBytes: 60 }
   t.equal(disk.snapshotRefusal(70), undefined)

@@ -8,7 +8,7 @@ import { rangeOfKeys } from '../../../src/common/keys/request-range.js'
 import { Cf, type Engine } from '../../../src/engine/api.js'
 import { BatchWriter } from '../../../src/engine/batch-writer.js'
 import { SimRandom } from '../../../src/sim/random.js'
-import { BusyWatch } from '../../../src/store/context/busy-watch.js'
+import { BusyMonitor } from '../../../src/store/context/busy-monitor.js'
 import { storeLoad } from '../../../src/store/health/load-report.js'
 import type { StoreShared } from '../../../src/store/context/shared.js'
 import { fairBorder, RegionLoad } from '../../../src/store/replica/region-load.js'
@@ -203,7 +203,7 @@ t.test(
 )
 
 t.test('a store reports that it is busy at once, and does not take its own delays for a slow disk', t => {
-  const busy = new BusyWatch()
+  const busy = new BusyMonitor()
   const clock = { atMs: 0, usedMs: 0 }
   const syncLatency = { ms: 300 }
   const second = (usedMs: number): boolean => {

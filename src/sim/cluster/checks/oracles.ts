@@ -11,12 +11,12 @@ import type { PeerInfo, RaftEnvelope } from '../../../wire/messages.js'
 import { OracleFailure } from '../../failure.js'
 import { checkPromise } from '../../oracles/durability.js'
 import { checkCommitQuorum, checkElectionQuorum, checkHeartbeat } from '../../oracles/quorum.js'
-import { LeaseOverlapWatch } from '../../oracles/lease-overlap.js'
-import { LeaseWatch, type LeaseClaim } from '../../oracles/leases.js'
-import { ChangeWatch } from '../../oracles/member-changes.js'
-import { PromiseWatch } from '../../oracles/promises.js'
+import { LeaseOverlapOracle } from '../../oracles/lease-overlap.js'
+import { LeaseOracle, type LeaseClaim } from '../../oracles/leases.js'
+import { MemberChangeOracle } from '../../oracles/member-changes.js'
+import { PromiseOracle } from '../../oracles/promises.js'
 import { type LogView, RaftSafety } from '../../oracles/raft-safety.js'
-import { RemovalWatch } from '../../oracles/removals.js'
+import { RemovalOracle } from '../../oracles/removals.js'
 import type { SimDisk } from '../../sim-disk.js'
 import type { SimNode } from '../../sim-env.js'
 import { checkReadable, RegionAudit, type Replica } from './region-audit.js'
@@ -91,17 +91,17 @@ function confOf(info: PeerInfo): ConfState {
 export class ClusterOracles {
   readonly safety = new RaftSafety()
   readonly pdSafety = new RaftSafety()
-  readonly leases: LeaseWatch
-  readonly pdLeases: LeaseWatch
+  readonly leases: LeaseOracle
+  readonly pdLeases: LeaseOracle
   readonly audit = new RegionAudit()
   /** False in a run whose disasters break Raft's rules on purpose. */
   isOn = true
-  readonly #leaseOverlap = new LeaseOverlapWatch<StoreMachine>((host, { regionId }) =>
+  readonly #leaseOverlap = new LeaseOverlapOracle<StoreMachine>((host, { regionId }) =>
     this.#mayHaveFrozenLease(host, regionId),
   )
-  readonly #promises = new PromiseWatch()
-  readonly #removals = new RemovalWatch()
-  readonly #changes = new ChangeWatch()
+  readonly #promises = new PromiseOracle()
+  readonly #removals = new RemovalOracle()
+  readonly #changes = new MemberChangeOracle()
   readonly #seen = new Map<string, SeenPeer>()
   readonly #storeOf = new Map<number, StoreId>()
   /** Peers whose log was removed for a partly applied Raft snapshot. Earlier leaders still assume that they have it. */
@@ -113,8 +113,8 @@ export class ClusterOracles {
   #newLeaders: { readonly host: StoreMachine; readonly regionId: RegionId; readonly message: Message }[] = []
 
   constructor(readonly view: ClusterView) {
-    this.leases = new LeaseWatch(view.leaseMsOf)
-    this.pdLeases = new LeaseWatch(view.leaseMsOf)
+    this.leases = new LeaseOracle(view.leaseMsOf)
+    this.pdLeases = new LeaseOracle(view.leaseMsOf)
   }
 
   beforeLog(disk: SimDisk, ops: readonly LogOp[], isPd: boolean): void {

@@ -11,7 +11,7 @@ import {
 import type { StoreId } from '../../common/ids.js'
 import { bytesText } from '../../common/metrics/number-text.js'
 import type { Finding } from '../../pd/core/findings.js'
-import type { ClusterView, Watch } from './watch.js'
+import type { ClusterView, EventMonitor } from './event-monitor.js'
 
 const keyOf = ({ storeId, member }: Subject): string =>
   member === undefined ? String(storeId ?? '') : `pd-${member.memberId}`
@@ -19,7 +19,7 @@ const keyOf = ({ storeId, member }: Subject): string =>
 /** The value that PD stores for a condition. Conditions with one event have one value, and those of disks have no prefix. */
 const valueOf = (kind: ConditionKind): string => conditionTable[kind].event![1].replace(/^disk-/, '')
 
-/** What all these watches read. It is gathered once for each view. */
+/** What all these monitors read. It is gathered once for each view. */
 const surveys = new WeakMap<ClusterView, Survey>()
 
 interface Survey {
@@ -51,7 +51,7 @@ function freeSpaceText({ leadership }: ClusterView, { storeId }: Subject): strin
   return `${bytesText(availableBytes)} of ${bytesText(capacityBytes)} are free`
 }
 
-function watchOf(name: string): Watch {
+function monitorOf(name: string): EventMonitor {
   const kinds = conditionKinds.filter(kind => groupOf(kind) === name && conditionTable[kind].event !== undefined)
   return {
     name,
@@ -83,6 +83,6 @@ function watchOf(name: string): Watch {
   }
 }
 
-export const conditionWatches: readonly Watch[] = [
+export const conditionMonitors: readonly EventMonitor[] = [
   ...new Set(conditionKinds.filter(kind => conditionTable[kind].event !== undefined).map(groupOf)),
-].map(watchOf)
+].map(monitorOf)

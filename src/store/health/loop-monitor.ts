@@ -1,5 +1,5 @@
 /** Measures how late a store's ticks are. It needs no timer of its own, and a store without ticks is unmeasured. */
-export class LoopWatch {
+export class LoopMonitor {
   #leastMs = Infinity
   #mostMs = 0
 

@@ -11,18 +11,18 @@ import { isInMaintenance } from '../../pd/core/schedule/stopping.js'
 import type { Member, StoreMeta } from '../../wire/messages.js'
 import { runtimeValues } from '../../config/runtime-keys.js'
 import { info, warn } from './draft.js'
-import { ofStore } from './health-watches.js'
-import type { ClusterView, Watch } from './watch.js'
+import { ofStore } from './health-monitors.js'
+import type { ClusterView, EventMonitor } from './event-monitor.js'
 
 const eachStore =
-  (valueOf: (store: StoreMeta, view: ClusterView) => string): Watch['read'] =>
+  (valueOf: (store: StoreMeta, view: ClusterView) => string): EventMonitor['read'] =>
   view =>
     [...view.node.state.stores.values()]
       .filter(({ state }) => state !== 'tombstone')
       .map(store => [String(store.storeId), valueOf(store, view)])
 
 /** Stores register by themselves, so these events name nobody. */
-export const storeStarts: Watch = {
+export const storeStarts: EventMonitor = {
   name: 'store-start',
   read: eachStore(({ storeId, version }, { node }) => `${node.state.incarnations.get(storeId) ?? 0} ${version}`),
   describe({ subject, before, after }, { node }) {
@@ -37,7 +37,7 @@ export const storeStarts: Watch = {
   },
 }
 
-const storeStates: Watch = {
+const storeStates: EventMonitor = {
   name: 'store-state',
   read: eachStore(({ state }) => state),
   describe({ subject, before, after }) {
@@ -47,7 +47,7 @@ const storeStates: Watch = {
   },
 }
 
-const storeSettings: Watch = {
+const storeSettings: EventMonitor = {
   name: 'store-settings',
   read: eachStore(({ storeId, labels }, { node: { state } }) => {
     const { leader, region } = state.scheduling.tuning.weightsOf(storeId)
@@ -63,7 +63,7 @@ const storeSettings: Watch = {
     before === '' || after === '' ? undefined : ofStore(subject, info('config-store', `now has ${after}`)),
 }
 
-const maintenance: Watch = {
+const maintenance: EventMonitor = {
   name: 'maintenance',
   read: ({ node: { state } }) =>
     state.nodes.all.map(node => [node.name, isInMaintenance(name => state.scheduling.isOn(name), node) ? 'on' : 'off']),
@@ -77,7 +77,7 @@ const maintenance: Watch = {
 /** A removed member stays in the Raft group for a moment after the command that removes it. */
 const membersOf = ({ node }: ClusterView): readonly Member[] => node.members().filter(({ role }) => role !== 'leaving')
 
-const members: Watch = {
+const members: EventMonitor = {
   name: 'member',
   read: view => membersOf(view).map(({ memberId, name }) => [String(memberId), name || undefined]),
   describe({ before, after }) {
@@ -86,7 +86,7 @@ const members: Watch = {
   },
 }
 
-const priorities: Watch = {
+const priorities: EventMonitor = {
   name: 'priority',
   read: view => membersOf(view).map(({ memberId, leaderPriority = 0 }) => [String(memberId), `${leaderPriority}`]),
   describe({ subject, before, after }, { node }) {
@@ -96,7 +96,7 @@ const priorities: Watch = {
 }
 
 /** None of the settings that PD replicates can hold a secret: the only texts are the names of labels. */
-const settings: Watch = {
+const settings: EventMonitor = {
   name: 'setting',
   read: ({ node }) =>
     Object.entries(runtimeValues(node.state.scheduling.tuning.settings)).map(([key, value]) => [
@@ -109,7 +109,7 @@ const settings: Watch = {
   },
 }
 
-const schedulers: Watch = {
+const schedulers: EventMonitor = {
   name: 'scheduler',
   read: ({ node: { state } }) => [
     ['', state.scheduling.isPaused ? 'paused' : 'on'],
@@ -121,7 +121,7 @@ const schedulers: Watch = {
   },
 }
 
-const placement: Watch = {
+const placement: EventMonitor = {
   name: 'placement',
   read({ node: { state } }) {
     const { rules, groups, isDefaultRemoved } = state.placement
@@ -140,7 +140,7 @@ const placement: Watch = {
 }
 
 /** Only those that are out of service and not removed are recorded, because a cluster can have 10,000 keyspaces. */
-const keyspaces: Watch = {
+const keyspaces: EventMonitor = {
   name: 'keyspace',
   read: ({ node }) =>
     [...keyspacesOf(node.state.registry).closed.values()]
@@ -158,7 +158,7 @@ const keyspaces: Watch = {
 }
 
 /** What administrators change. */
-export const adminWatches: readonly Watch[] = [
+export const adminMonitors: readonly EventMonitor[] = [
   storeStates,
   storeSettings,
   maintenance,

@@ -35,7 +35,7 @@ const isWaitingAt = ({ isRemoved, state, node }: Peer, index: LogIndex): boolean
  * Finds the replicas that cannot apply their log, for PD and the metrics. It watches only indexes, so it also finds a
  * stall whose cause it cannot name.
  */
-export class ApplyWatch {
+export class ApplyMonitor {
   readonly #shared: Shared
   readonly #ingests: IngestProgress
   /** The replicas that were behind their commit index at a sample, and have applied nothing since. Oldest first. */

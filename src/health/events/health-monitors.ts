@@ -2,9 +2,9 @@
 import type { StoreId } from '../../common/ids.js'
 import { plural } from '../../common/plural.js'
 import type { StoreHealth } from '../../wire/messages.js'
-import { conditionWatches } from './condition-watches.js'
+import { conditionMonitors } from './condition-monitors.js'
 import { error, info, warn, type Draft } from './draft.js'
-import type { ClusterView, Watch } from './watch.js'
+import type { ClusterView, EventMonitor } from './event-monitor.js'
 
 /** Elections and splits cause brief trouble all the time. */
 const briefMs = 5_000
@@ -20,7 +20,7 @@ function livenessOf({ leadership }: ClusterView, { liveness, silentMs, stats }: 
   return liveness === 'up' && stats.load?.isStopping === true ? 'stopping' : liveness
 }
 
-const pdLeader: Watch = {
+const pdLeader: EventMonitor = {
   name: 'leader',
   read: ({ node, leadership }) => [['', `${leadership.term} ${node.directory.describe(node.memberId).name}`]],
   describe({ before, after }) {
@@ -30,7 +30,7 @@ const pdLeader: Watch = {
   },
 }
 
-const memberLiveness: Watch = {
+const memberLiveness: EventMonitor = {
   name: 'member-liveness',
   holdMs: briefMs,
   read: ({ node }) =>
@@ -46,7 +46,7 @@ const memberLiveness: Watch = {
   },
 }
 
-const storeLiveness: Watch = {
+const storeLiveness: EventMonitor = {
   name: 'store-liveness',
   read: (view, recorded) =>
     view.leadership.health.stores().map(store => {
@@ -68,7 +68,7 @@ const storeLiveness: Watch = {
   },
 }
 
-const nodeLiveness: Watch = {
+const nodeLiveness: EventMonitor = {
   name: 'node-liveness',
   read(view) {
     const { nodes, health } = view.leadership
@@ -86,7 +86,7 @@ const nodeLiveness: Watch = {
   },
 }
 
-const availability: Watch = {
+const availability: EventMonitor = {
   name: 'availability',
   holdMs: briefMs,
   read({ leadership, isSettled }) {
@@ -101,7 +101,7 @@ const availability: Watch = {
   },
 }
 
-const replication: Watch = {
+const replication: EventMonitor = {
   name: 'replication',
   holdMs: briefMs,
   read({ leadership, isSettled }) {
@@ -122,7 +122,7 @@ const brOwner = /^br-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 const brJobsMax = 16
 
 /** BR holds GC while it backs up or restores. It tells PD neither which of the two it does, nor the result. */
-const brJobs: Watch = {
+const brJobs: EventMonitor = {
   name: 'br',
   read: ({ leadership }) =>
     leadership.gc.owners
@@ -132,7 +132,7 @@ const brJobs: Watch = {
   describe: ({ subject, after }) => info('backup-br', `the BR job ${subject} has ${after === '' ? 'ended' : 'begun'}`),
 }
 
-const logBackup: Watch = {
+const logBackup: EventMonitor = {
   name: 'log-backup',
   read({ logBackup: status }) {
     const task = status()
@@ -144,12 +144,12 @@ const logBackup: Watch = {
   },
 }
 
-export const healthWatches: readonly Watch[] = [
+export const healthMonitors: readonly EventMonitor[] = [
   pdLeader,
   memberLiveness,
   storeLiveness,
   nodeLiveness,
-  ...conditionWatches,
+  ...conditionMonitors,
   availability,
   replication,
   brJobs,

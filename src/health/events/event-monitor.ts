@@ -12,8 +12,8 @@ export interface ClusterView {
 }
 
 /** One aspect of the cluster, such as the liveness of each store. A change of its value for a subject is an event. */
-export interface Watch {
-  /** The names of watches and subjects, and the values, are stored as the history's conditions. */
+export interface EventMonitor {
+  /** The names of monitors and subjects, and the values, are stored as the history's conditions. */
   readonly name: string
   /** A new value counts only once it has lasted this long. */
   readonly holdMs?: number

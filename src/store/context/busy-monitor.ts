@@ -9,7 +9,7 @@ const eagerSeconds = 15
 const idlePercent = 50
 
 /** How busy the event loop has been in the last seconds. */
-export class BusyWatch {
+export class BusyMonitor {
   /** The event loop's utilization in percent, from 1 to 100; undefined if the clock does not measure it. */
   percent: number | undefined
   /** Whether several of the last seconds were busy. Whatever the store timed in them includes waiting for the event loop. */

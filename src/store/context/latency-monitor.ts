@@ -9,7 +9,7 @@ const measuredSecondsMin = 3
  * Measures the latency of one kind of disk operation. Each second contributes its fastest operation: a busy event loop or a
  * large batch slows some operations, but a bad disk slows all. An operation that does not complete counts with its age.
  */
-export class LatencyWatch {
+export class LatencyMonitor {
   readonly #clock: Clock
   /** The start times of the operations in progress, which complete in order. */
   readonly #begunAtMs: number[] = []

@@ -71,7 +71,7 @@ export class SpaceClaim {
  * space. A store that is nearly out of space also refuses entries from other leaders. Claims and staged files count as
  * used space.
  */
-export class DiskWatch {
+export class DiskMonitor {
   readonly #storeId: StoreId
   readonly #reserveBytes: number
   readonly #measure: (() => DiskSpace | undefined) | undefined

@@ -7,22 +7,22 @@ import t from 'tap'
 import { Cf, wholeValue } from '../../../src/engine/api.js'
 import { DiskProbe } from '../../../src/engine/disk-probe.js'
 import { openRocksEngine } from '../../../src/engine/rocks-engine.js'
-import { ReadWatch } from '../../../src/store/health/read-watch.js'
+import { ReadMonitor } from '../../../src/store/health/read-monitor.js'
 
 t.test('only a read that stays the oldest counts, however many wait', async t => {
-  const watch = new ReadWatch({ probeDisk: done => done() })
-  const seen = [undefined, 1, 2, 3, 3, 3, 4, undefined, undefined].map(oldestRead => watch.poll({ oldestRead }))
+  const monitor = new ReadMonitor({ probeDisk: done => done() })
+  const seen = [undefined, 1, 2, 3, 3, 3, 4, undefined, undefined].map(oldestRead => monitor.poll({ oldestRead }))
   t.same(seen, [0, 0, 0, 0, 1_000, 2_000, 0, 0, 0])
 })
 
 t.test('the probe finds a hang without any traffic, occupies one thread, and shows the recovery', async t => {
   const probes: (() => void)[] = []
-  const watch = new ReadWatch({ probeDisk: done => void probes.push(done) })
-  const seen = Array.from({ length: 20 }, () => watch.poll({}))
+  const monitor = new ReadMonitor({ probeDisk: done => void probes.push(done) })
+  const seen = Array.from({ length: 20 }, () => monitor.poll({}))
   t.equal(seen.indexOf(4_000), 8)
   t.equal(probes.length, 1)
   probes[0]!()
-  t.equal(watch.poll({}), 0)
+  t.equal(monitor.poll({}), 0)
 })
 
 t.test("RocksDB's engine names its oldest read, and responds to probes", async t => {
@@ -62,10 +62,10 @@ t.test(
     const pipe = join(folder, 'pipe')
     execFileSync('mkfifo', [pipe])
     const blocked = Array.from({ length: Number(process.env['UV_THREADPOOL_SIZE'] ?? 4) }, () => open(pipe))
-    const watch = new ReadWatch(engine)
+    const monitor = new ReadMonitor(engine)
     let longestMs = 0
     for (let count = 0; count < 15; count++) {
-      longestMs = Math.max(longestMs, watch.poll({}))
+      longestMs = Math.max(longestMs, monitor.poll({}))
       await setTimeout(2)
     }
     const writer = openSync(pipe, 'r+')

@@ -1,6 +1,6 @@
 /**
  * Checks that the next start can open a folder's data keys. A running process has them in memory, so it does not notice that the master
- * key or KEYS.json is gone, and the data can be saved only until it stops. The watch only reports. It does not seal the keys with whatever
+ * key or KEYS.json is gone, and the data can be saved only until it stops. The monitor only reports. It does not seal the keys with whatever
  * the file holds now, because that may be a mistake that the operator is about to undo.
  */
 import { readFile } from 'node:fs/promises'
@@ -17,7 +17,7 @@ export interface SavedKeys {
   readonly masterKey: MasterKey
 }
 
-export interface KeyWatchPorts {
+export interface KeyMonitorPorts {
   /** undefined: the folder has no data keys. */
   readonly saved: () => SavedKeys | undefined
   readonly settings: () => EncryptionSettings
@@ -28,8 +28,8 @@ const checkMs = 5_000
 /** KMS charges for each call, and keeps a key for at least a week after its deletion is requested. */
 const kmsCheckMs = { usable: 3_600_000, refused: 60_000 }
 
-export class KeyWatch {
-  readonly #ports: KeyWatchPorts
+export class KeyMonitor {
+  readonly #ports: KeyMonitorPorts
   #timer: NodeJS.Timeout | undefined
   /** Checks run one after another, so that a key file on a hung mount holds only one thread. */
   #checking = Promise.resolve()
@@ -38,7 +38,7 @@ export class KeyWatch {
   /** Why the next start could not open the data keys; undefined if it could. */
   loss: string | undefined
 
-  constructor(ports: KeyWatchPorts) {
+  constructor(ports: KeyMonitorPorts) {
     this.#ports = ports
   }
 

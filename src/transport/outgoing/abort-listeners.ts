@@ -1,4 +1,4 @@
-interface Watched {
+interface Registration {
   readonly listeners: Set<() => void>
   readonly onAbort: () => void
 }
@@ -7,34 +7,35 @@ interface Watched {
  * Registers one listener per AbortSignal, however many calls use it. Thousands of calls may share a signal, and Node reports
  * more than ten listeners as a leak. A client and all its channels share one instance.
  */
-export class AbortWatch {
-  readonly #watched = new Map<AbortSignal, Watched>()
+export class AbortListeners {
+  readonly #registrations = new Map<AbortSignal, Registration>()
 
   /** The number of signals that calls in progress use. */
   get size(): number {
-    return this.#watched.size
+    return this.#registrations.size
   }
 
   add(signal: AbortSignal, listener: () => void): void {
-    let watched = this.#watched.get(signal)
-    if (watched === undefined) {
+    let registration = this.#registrations.get(signal)
+    if (registration === undefined) {
       const listeners = new Set<() => void>()
       const onAbort = (): void => {
-        this.#watched.delete(signal)
+        this.#registrations.delete(signal)
         for (const one of listeners) one()
       }
-      watched = { listeners, onAbort }
-      this.#watched.set(signal, watched)
+      registration = { listeners, onAbort }
+      this.#registrations.set(signal, registration)
       signal.addEventListener('abort', onAbort, { once: true })
     }
-    watched.listeners.add(listener)
+    registration.listeners.add(listener)
   }
 
   /** Does nothing if the listener is not registered. */
   remove(signal: AbortSignal, listener: () => void): void {
-    const watched = this.#watched.get(signal)
-    if (watched === undefined || !watched.listeners.delete(listener) || watched.listeners.size > 0) return
-    this.#watched.delete(signal)
-    signal.removeEventListener('abort', watched.onAbort)
+    const registration = this.#registrations.get(signal)
+    if (registration === undefined || !registration.listeners.delete(listener) || registration.listeners.size > 0)
+      return
+    this.#registrations.delete(signal)
+    signal.removeEventListener('abort', registration.onAbort)
   }
 }

@@ -15,7 +15,7 @@ const probePolls = 5
  * it gets no leaders, and so that stores with equally bad disks report the same. Durations are counted in polls, so that a
  * paused process does not blame its disk.
  */
-export class ReadWatch {
+export class ReadMonitor {
   readonly #engine: ProbedEngine
   #oldestRead: number | undefined
   #readPolls = 0

@@ -5,36 +5,36 @@ import { readBatch } from '../../../engine/batch-writer.js'
 import type { WriteOptions } from '../../api.js'
 import type { QueuedWrite } from './write-ledger.js'
 
-/** The parts of a Peer that a WriteWatch uses. */
-export interface Watched {
+/** The parts of a Peer that a WriteTracker uses. */
+export interface TrackedPeer {
   readonly node: { readonly term: Term; readonly lastIndex: LogIndex }
   readonly isLeader: boolean
-  watch: WriteWatch | undefined
+  writeTracker: WriteTracker | undefined
 }
 
 /**
  * Records the writes that a leader proposes to a region from now on. A caller can then read rows and change those that are
  * unmodified, without a conditional entry and its read on every replica:
  *
- *   watch ─► wait until `floor` is visible ─► read ─► skip the keys written since ─► propose, in the same term
+ *   track ─► wait until `floor` is visible ─► read ─► skip the keys written since ─► propose, in the same term
  *
- * Only the leader proposes within a term, so the watch has seen every entry between the read and the new one.
+ * Only the leader proposes within a term, so the tracker has seen every entry between the read and the new one.
  */
-export class WriteWatch {
+export class WriteTracker {
   readonly #term: Term
-  /** The last log index before the watch began. */
+  /** The last log index before tracking began. */
   readonly floor: LogIndex
   readonly #records: Uint8Array[] = []
   #bytes = 0
 
-  /** @param bytesMax  the watch is no longer good after more writes than this */
+  /** @param bytesMax  the tracker is no longer good after more writes than this */
   constructor(
-    peer: Watched,
+    peer: TrackedPeer,
     readonly bytesMax: number,
   ) {
     this.#term = peer.node.term
     this.floor = peer.node.lastIndex
-    peer.watch = this
+    peer.writeTracker = this
   }
 
   note(writes: readonly QueuedWrite[]): void {
@@ -44,12 +44,12 @@ export class WriteWatch {
     }
   }
 
-  /** Whether the watch has seen every write that this peer may apply after `floor`. */
-  isGoodFor(peer: Watched): boolean {
-    return peer.watch === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= this.bytesMax
+  /** Whether the tracker has seen every write that this peer may apply after `floor`. */
+  isGoodFor(peer: TrackedPeer): boolean {
+    return peer.writeTracker === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= this.bytesMax
   }
 
-  /** @returns the keys that have not been written since the watch began */
+  /** @returns the keys that have not been written since tracking began */
   untouched(keys: readonly Uint8Array[]): readonly Uint8Array[] {
     if (keys.length === 0 || this.#records.length === 0) return keys
     const left = new Map(keys.map(key => [toHex(key), key]))
@@ -63,19 +63,19 @@ export class WriteWatch {
   }
 }
 
-export function endWatch(peer: Watched): void {
-  peer.watch = undefined
+export function stopTracking(peer: TrackedPeer): void {
+  peer.writeTracker = undefined
 }
 
-/** Invalidates the watch and every view that predates the entry at `index`, which may change any row. */
-export function overtakeAll(peer: Watched & { lastTxnIndex: number }, index: number): void {
-  endWatch(peer)
+/** Invalidates the tracker and every view that predates the entry at `index`, which may change any row. */
+export function overtakeAll(peer: TrackedPeer & { lastTxnIndex: number }, index: number): void {
+  stopTracking(peer)
   peer.lastTxnIndex = index
 }
 
 /** Whether the view on which a write was decided is out of date. Call it for each write, in the order of proposal. */
 export function isOvertaken(
-  peer: Pick<Watched, 'node'> & { lastTxnIndex: number },
+  peer: Pick<TrackedPeer, 'node'> & { lastTxnIndex: number },
   { term, noTxnWriteAfter }: WriteOptions,
 ): boolean {
   if (term === undefined) return false
