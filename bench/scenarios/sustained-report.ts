@@ -1,6 +1,6 @@
 /** The table and the verdict of `karst bench sustained`. */
 import type { Cells } from '../harness/section.js'
-import type { Usage } from '../systems/store-watch.js'
+import type { Usage } from '../systems/store-usage.js'
 import type { Written } from '../workloads/random-writes.js'
 
 export interface Interval extends Written {

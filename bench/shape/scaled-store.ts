@@ -8,7 +8,7 @@ import type { NodeProcess, ProcessCluster } from '../../src/verify/process-clust
 import { BenchError } from '../harness/figures.js'
 import { cpuSeconds, startProcess, stopProcess } from '../harness/processes.js'
 import type { Cost } from './bounds.js'
-import { FolderWatch } from './folder-watch.js'
+import { FolderMonitor } from './folder-monitor.js'
 import { fastTimers, quietMs, scaledSettings, type Settings } from './scale.js'
 import type { ProbeCall, Probes } from './store-main.js'
 
@@ -34,7 +34,7 @@ export class ScaledStore {
   readonly #node: NodeProcess
   readonly #signal: AbortSignal
   #child: ChildProcess | undefined
-  #folder: FolderWatch | undefined
+  #folder: FolderMonitor | undefined
   /** The calls that wait for the process, which answers in order. */
   readonly #waiting: { resolve(value: unknown): void; reject(error: Error): void }[] = []
 
@@ -74,7 +74,7 @@ export class ScaledStore {
     await this.#answer()
     if (this.#folder !== undefined) return
     mkdirSync(join(this.path, 'ingest'), { recursive: true })
-    this.#folder = new FolderWatch([this.path, join(this.path, 'ingest'), join(node.dataDir, 'raft')])
+    this.#folder = new FolderMonitor([this.path, join(this.path, 'ingest'), join(node.dataDir, 'raft')])
   }
 
   /** Kills the process. The folder is still watched, so that a measurement can span a restart. */
@@ -165,7 +165,7 @@ export class ScaledStore {
     }
   }
 
-  /** No figure depends on the page cache. `writtenBytes` lacks the engine's metadata, which the folder watch counts. */
+  /** No figure depends on the page cache. `writtenBytes` lacks the engine's metadata, which the folder monitor counts. */
   async #totals(): Promise<Totals> {
     const { tableBytes, tableReads } = await this.probe('stats')
     const { flushed, ingested, compactionWritten } = tableBytes!

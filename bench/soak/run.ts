@@ -6,7 +6,7 @@ import { tidbProgram, type TidbProcess } from '../../src/supervisor/tidb-process
 import type { Bench } from '../harness/bench.js'
 import { fetchPage } from '../harness/fetch-page.js'
 import { BenchError, metric, type LoadFigures } from '../harness/figures.js'
-import { residentMib } from '../harness/memory-watch.js'
+import { residentMib } from '../harness/resident-memory.js'
 import type { BenchOptions } from '../harness/options.js'
 import { say } from '../harness/progress.js'
 import { fixed, printSection, type Section } from '../harness/section.js'

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { lstatSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { BenchError, sumOf } from '../harness/figures.js'
-import { residentMib } from '../harness/memory-watch.js'
+import { residentMib } from '../harness/resident-memory.js'
 import { residentBytes } from '../harness/processes.js'
 import type { Usage } from '../harness/subject.js'
 

@@ -243,9 +243,9 @@ export interface LookupAllowance {
 }
 
 /**
- * Reads for a store's background work. They run on a read thread, one at a time, so they leave the other threads to clients. They go ahead of the
- * clients' reads, and a full queue does not refuse them: callers limit what they have pending. Each sees a state between the call and
- * `done`, which runs in a later turn. The keys must not change until then.
+ * Reads for a store's background work. They run on a read thread, one at a time, so they leave the other threads to clients. They go
+ * ahead of the clients' reads, and a full queue does not refuse them: callers limit what they have pending. Each sees a state between the
+ * call and `done`, which runs in a later turn. The keys must not change until then.
  */
 export interface BackgroundReader {
   /** One estimate for each range. It reads only index blocks. */

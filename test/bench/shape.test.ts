@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { missesOf, type Cost, type RowResult, type Run } from '../../bench/shape/bounds.js'
 import { dataOf, keyOf, regionRows, Rows, rowBytes } from '../../bench/shape/data.js'
-import { FolderWatch } from '../../bench/shape/folder-watch.js'
+import { FolderMonitor } from '../../bench/shape/folder-monitor.js'
 import { loadLevels } from '../../bench/shape/load.js'
 import { tablesOf } from '../../bench/shape/manifest.js'
 import { sectionOf } from '../../bench/shape/report.js'
@@ -117,22 +117,22 @@ t.test("the scale reaches a store's memtables", async t => {
   t.pass('128 KiB filled a memtable')
 })
 
-t.test('the folder watch keeps the peak, and counts a linked file once', async t => {
+t.test('the folder monitor keeps the peak, and counts a linked file once', async t => {
   const db = join(folder(t), 'db')
   mkdirSync(db)
   writeFileSync(join(db, '1.sst'), Buffer.alloc(100))
-  const watch = new FolderWatch([db])
-  t.teardown(() => watch.close())
+  const monitor = new FolderMonitor([db])
+  t.teardown(() => monitor.close())
   writeFileSync(join(db, 'staged'), Buffer.alloc(50))
   linkSync(join(db, 'staged'), join(db, '2.sst'))
-  await waitFor('the new table', patienceMs, () => watch.tableBytes === 150 || undefined)
+  await waitFor('the new table', patienceMs, () => monitor.tableBytes === 150 || undefined)
   rmSync(join(db, '1.sst'))
   rmSync(join(db, 'staged'))
-  await waitFor('the deletion', patienceMs, () => watch.tableBytes === 50 || undefined)
-  t.same([watch.bytes, watch.peakBytes, watch.tablesCreated], [50, 150, 2])
+  await waitFor('the deletion', patienceMs, () => monitor.tableBytes === 50 || undefined)
+  t.same([monitor.bytes, monitor.peakBytes, monitor.tablesCreated], [50, 150, 2])
   writeFileSync(join(db, 'MANIFEST-000007'), Buffer.alloc(30))
-  watch.rescan()
+  monitor.rescan()
   rmSync(join(db, 'MANIFEST-000007'))
-  watch.rescan()
-  t.same([watch.bytes, watch.metadataWrittenBytes], [50, 30])
+  monitor.rescan()
+  t.same([monitor.bytes, monitor.metadataWrittenBytes], [50, 30])
 })

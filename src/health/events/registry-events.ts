@@ -1,6 +1,6 @@
 /**
- * The events for new keyspaces and for changes of grants. An `EventMonitor` would store a condition for each of them, and there can be tens of
- * thousands. So a leader compares the registry with a copy in its memory, and a change just before its end can go unrecorded.
+ * The events for new keyspaces and for changes of grants. An `EventMonitor` would store a condition for each of them, and there can be
+ * tens of thousands. So a leader compares the registry with a copy in its memory, and a change just before its end can go unrecorded.
  */
 import { keyspaceOfEntry, keyspacesOf, type Keyspace } from '../../meta/keyspaces.js'
 import { Registry } from '../../meta/registry.js'

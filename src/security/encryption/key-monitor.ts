@@ -1,7 +1,7 @@
 /**
  * Checks that the next start can open a folder's data keys. A running process has them in memory, so it does not notice that the master
- * key or KEYS.json is gone, and the data can be saved only until it stops. The monitor only reports. It does not seal the keys with whatever
- * the file holds now, because that may be a mistake that the operator is about to undo.
+ * key or KEYS.json is gone, and the data can be saved only until it stops. The monitor only reports. It does not seal the keys with
+ * whatever the file holds now, because that may be a mistake that the operator is about to undo.
  */
 import { readFile } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'

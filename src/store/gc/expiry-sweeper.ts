@@ -8,7 +8,7 @@ import { storeLimits } from '../config.js'
 import type { Peer } from '../replica/peer.js'
 import type { StoreShared } from '../context/shared.js'
 import { noOptions } from '../replica/propose/write-ledger.js'
-import { stopTracking, WriteTracker } from '../replica/propose/write-tracker.js'
+import { stopTracking, ProposalTracker } from '../replica/propose/proposal-tracker.js'
 
 const knobs = {
   /** Limits of one page of a sweep: rows and key bytes. */
@@ -161,7 +161,7 @@ export class ExpirySweeper {
     const waitMs = this.#shared.budget.waitMs('sweep')
     if (waitMs > 0) return this.#shared.later(waitMs, () => this.#page(sweep))
     const sinceMs = this.#shared.env.clock.monotonicMs()
-    const tracker = new WriteTracker(peer, this.#limits.trackedBytesMax)
+    const tracker = new ProposalTracker(peer, this.#limits.trackedBytesMax)
     const read = (): void => {
       if (peer.isRemoved || !tracker.isGoodFor(peer)) return this.#end(sweep)
       if ((peer.state?.visibleIndex ?? 0) < tracker.floor) return this.#shared.later(1, read)
@@ -188,7 +188,7 @@ export class ExpirySweeper {
     read()
   }
 
-  #sweep(sweep: Sweep, tracker: WriteTracker, page: ScanPage, sinceMs: number): void {
+  #sweep(sweep: Sweep, tracker: ProposalTracker, page: ScanPage, sinceMs: number): void {
     const { peer, region } = sweep
     const nowMs = this.#nowMs()
     const expired = page.rows.filter(row => this.#rows.isExpired(row, nowMs)).map(({ key }) => key)

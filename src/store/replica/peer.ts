@@ -38,7 +38,7 @@ import { Removals } from './removals.js'
 import type { DestroyedPeer } from './apply/state-records.js'
 import type { QueuedWrite, WriteLedger } from './propose/write-ledger.js'
 import { failWrites, withoutStale } from './propose/stale-writes.js'
-import type { WriteTracker } from './propose/write-tracker.js'
+import type { ProposalTracker } from './propose/proposal-tracker.js'
 
 const noPeers: readonly DestroyedPeer[] = []
 const noMembers: readonly PeerId[] = []
@@ -111,9 +111,9 @@ export class Peer extends PeerStatus implements Locality {
   followers: FollowerChoice | undefined
   /** CatchUp: the members that have been catching up for a second or more. */
   pacedMembers = noMembers
-  /** write-tracker.ts: set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
-  writeTracker: WriteTracker | undefined
-  /** write-tracker.ts: the index of the last transactional write or ingest that was proposed here. */
+  /** proposal-tracker.ts: set while the expiry sweeper reads rows to delete, and must know of concurrent writes. */
+  proposalTracker: ProposalTracker | undefined
+  /** proposal-tracker.ts: the index of the last transactional write or ingest that was proposed here. */
   lastTxnIndex = 0
   /** SupportGiven: the store whose leader has this peer's promise, while `isPromised`. */
   promisedStore: StoreId | undefined
@@ -490,7 +490,7 @@ export class Peer extends PeerStatus implements Locality {
       const { writes: taken, isConditional } = takeEntry(this.queue, entryLimits)
       const writes = withoutStale(this, taken, ledger, callbacks)
       if (writes.length === 0) continue
-      this.writeTracker?.note(writes)
+      this.proposalTracker?.note(writes)
       const isShortLived = this.node.lastIndex - this.node.unneededIndex <= storeLimits.withheldProposalsMax
       const data = encodeData({ writes, isConditional }, region.epoch, this.#context.ttlClock.nowMs(), isShortLived)
       bytes += data.length
@@ -513,7 +513,7 @@ export class Peer extends PeerStatus implements Locality {
    * Proposes plain records at once, bypassing the queue, so that no write that `tracker` has not seen can precede them.
    * @returns false if they were not proposed, in which case `write.done` does not run
    */
-  proposeTracked(tracker: WriteTracker, write: QueuedWrite): boolean {
+  proposeTracked(tracker: ProposalTracker, write: QueuedWrite): boolean {
     const { region } = this
     if (region === undefined || this.isRemoved || this.isMerging) return false
     if (!tracker.isGoodFor(this) || write.version !== region.epoch.version) return false

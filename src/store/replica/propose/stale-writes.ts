@@ -2,7 +2,7 @@ import type { ServerError } from '../../../common/errors.js'
 import type { Region } from '../../../common/cluster/region.js'
 import { err } from '../../../common/result.js'
 import type { QueuedWrite, WriteLedger } from './write-ledger.js'
-import { isOvertaken } from './write-tracker.js'
+import { isOvertaken } from './proposal-tracker.js'
 
 type Leader = Parameters<typeof isOvertaken>[0] & { readonly region: Region | undefined }
 

@@ -8,7 +8,7 @@ interface File {
   links: number
 }
 
-export class FolderWatch {
+export class FolderMonitor {
   /** The size of all files. */
   bytes = 0
   /** The most that `bytes` has been. The caller may reset it. */

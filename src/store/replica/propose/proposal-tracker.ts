@@ -5,11 +5,11 @@ import { readBatch } from '../../../engine/batch-writer.js'
 import type { WriteOptions } from '../../api.js'
 import type { QueuedWrite } from './write-ledger.js'
 
-/** The parts of a Peer that a WriteTracker uses. */
+/** The parts of a Peer that a ProposalTracker uses. */
 export interface TrackedPeer {
   readonly node: { readonly term: Term; readonly lastIndex: LogIndex }
   readonly isLeader: boolean
-  writeTracker: WriteTracker | undefined
+  proposalTracker: ProposalTracker | undefined
 }
 
 /**
@@ -20,7 +20,7 @@ export interface TrackedPeer {
  *
  * Only the leader proposes within a term, so the tracker has seen every entry between the read and the new one.
  */
-export class WriteTracker {
+export class ProposalTracker {
   readonly #term: Term
   /** The last log index before tracking began. */
   readonly floor: LogIndex
@@ -34,7 +34,7 @@ export class WriteTracker {
   ) {
     this.#term = peer.node.term
     this.floor = peer.node.lastIndex
-    peer.writeTracker = this
+    peer.proposalTracker = this
   }
 
   note(writes: readonly QueuedWrite[]): void {
@@ -46,7 +46,9 @@ export class WriteTracker {
 
   /** Whether the tracker has seen every write that this peer may apply after `floor`. */
   isGoodFor(peer: TrackedPeer): boolean {
-    return peer.writeTracker === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= this.bytesMax
+    return (
+      peer.proposalTracker === this && peer.isLeader && peer.node.term === this.#term && this.#bytes <= this.bytesMax
+    )
   }
 
   /** @returns the keys that have not been written since tracking began */
@@ -64,7 +66,7 @@ export class WriteTracker {
 }
 
 export function stopTracking(peer: TrackedPeer): void {
-  peer.writeTracker = undefined
+  peer.proposalTracker = undefined
 }
 
 /** Invalidates the tracker and every view that predates the entry at `index`, which may change any row. */
