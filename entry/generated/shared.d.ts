@@ -620,6 +620,11 @@ declare class Tenant {
 /** Finds the current grants of a name. One without grants is a tenant without keyspaces. */
 type TenantOf = (name: string) => Tenant;
 
+/**
+ * The roles of certificates under TLS. The role that each request needs is a column of its table: wire/requests.ts, gateway/methods.ts or
+ * http/route-table.ts.
+ */
+
 /** The roles in ascending order: each includes the ones before it. */
 declare const roles: readonly ["read-only", "read-write", "admin"];
 type Role = (typeof roles)[number];
@@ -793,6 +798,22 @@ interface EventReport {
     readonly sentAtMs: number;
     readonly isBySender: boolean;
 }
+
+/**
+ * The conditions of stores and PD members: one row for each thing that can be wrong, as in Kubernetes' node conditions.
+ *
+ * Who detects what:
+ * - A store detects what only it can measure: its disk, its links, its keys and its contact with PD (store/health/detectors.ts).
+ *   Detectors only report signs. ConditionTracker applies the delays of this table, and the store sends the result to PD.
+ * - PD's leader adds what needs a view of the cluster: liveness, clocks, low space, the comparison of disks, and an operator's
+ *   orders. pd/core/stores/store-verdict.ts joins both into the verdict that schedulers read, and that all reports print.
+ *
+ * A store must be able to act without PD, because the fault that degrades it often cuts it off from PD too, and because Raft's
+ * heartbeats need no disk: a leader on a dead disk would keep its regions forever. So stores also exchange the `signal` of their worst
+ * condition in Raft's heartbeats, and move their own leaders (store/health/leader-eviction.ts).
+ *
+ * A new condition needs a detector, a row here, and a row in test/pd/conditions.test.ts.
+ */
 
 /** A condition on the wire, where it may be of a later release. */
 interface ReportedCondition$1 {
@@ -3854,6 +3875,11 @@ type Priority =
 /** Traffic between nodes, health checks and an operator's commands. Like `finishing`, it always passes. */
  | 'exempt';
 
+/**
+ * What a store needs to know about TiDB's resource groups. PD sends it in each heartbeat response. A group's priority is not part of it,
+ * because TiDB sends that with every request.
+ */
+
 interface BackgroundJobs {
     readonly group: string;
     /** TiDB's task types, such as `ddl` or `stats`. */
@@ -5110,7 +5136,7 @@ interface PdClient {
  * Registers one listener per AbortSignal, however many calls use it. Thousands of calls may share a signal, and Node reports
  * more than ten listeners as a leak. A client and all its channels share one instance.
  */
-declare class AbortWatch {
+declare class AbortListeners {
     /** The number of signals that calls in progress use. */
     get size(): number;
     add(signal: AbortSignal, listener: () => void): void;
@@ -5467,6 +5493,18 @@ interface QueuedCall {
     next: QueuedCall | undefined;
 }
 
+/**
+ * How many requests a client may have in flight to one server, so that they queue there for about a target time. It does no I/O.
+ *
+ * A request that had `ahead` requests in flight with it and took `tookMs` shows a rate of ahead ÷ tookMs. By Little's law, the window
+ * that meets the target is that rate times the response time with the target in place of the time queued. Distance therefore widens the
+ * window. Each round moves the limit towards that figure, as FAST TCP does. It adds twice the square root, so that clients that share a
+ * server converge on equal windows.
+ *
+ * The server reports the time queued. A wait for admission is all queue. The time of a request that has begun also has a *base* that
+ * sending less does not shorten, such as a slow disk or the way to the other replicas, and only the rest counts.
+ */
+
 /** What one request has shown. */
 interface Sample {
     /** The requests in flight when it was sent, including itself. */
@@ -5790,7 +5828,7 @@ interface CallParts {
     readonly finder: RouteFinder;
     readonly pool: StorePool;
     readonly lifetime: Lifetime;
-    readonly aborts: AbortWatch;
+    readonly aborts: AbortListeners;
     readonly localStores: LocalStores;
     readonly retries: RetryPauses;
     readonly refusals: Refusals;
@@ -5805,7 +5843,7 @@ interface CallParts {
 /** Holds back a client's requests until a check has passed. A check that fails is run again for the next request. */
 declare class Gate {
     /** @param version  the check is repeated whenever this changes */
-    constructor(env: Env, aborts: AbortWatch, check: () => Promise<void>, version?: () => number);
+    constructor(env: Env, aborts: AbortListeners, check: () => Promise<void>, version?: () => number);
     get isOpen(): boolean;
     /** Resolves once the present version has passed the check, or rejects with the error of its check. */
     open(): Promise<void>;
@@ -6229,7 +6267,7 @@ interface TxnParts {
     readonly env: Env;
     readonly router: Router;
     readonly pd: PdClient;
-    readonly aborts: AbortWatch;
+    readonly aborts: AbortListeners;
     /** Makes stores fetch timestamps from PD for the client even where that saves no time. */
     readonly prefersStoreTimestamps?: boolean | undefined;
 }
@@ -6242,7 +6280,7 @@ declare class TxnCalls {
     get nowMs(): number;
     /** The one GC barrier of the client's watches and slow scans. */
     get barrier(): WatchBarrier;
-    get aborts(): AbortWatch;
+    get aborts(): AbortListeners;
     /** An estimate of PD's time, from the last timestamp. It is too low if there has been none, or if PD's clock has jumped since. */
     get about(): Ts;
     /** Whether this timestamp, or a later one, has arrived from PD. */
