@@ -1,4 +1,4 @@
-/** Annotated frames for docs/reference/wire-protocol.md: encoded by src/wire, taken apart by its layouts. */
+/** The annotated frames of schemas/examples.txt: encoded by src/wire, taken apart by its layouts. */
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'
 import { peerId, regionId, storeId } from '../../src/common/ids.js'
 import type { ServerError } from '../../src/common/errors.js'
@@ -124,12 +124,17 @@ const list: readonly Example[] = [
   },
 ]
 
+const head = `Example frames of karst's protocol, which docs/reference/wire-protocol.md specifies.
+Generated from karst's encoders by: npm test -- docs/protocol-page --rewrite
+
+They put "hello" = "world" and read it back, in keyspace 0, region 2, epoch 1:1, peer 3.
+Offsets count from the start of the frame, and references show their targets.`
+
 export function examples(): string {
-  return list
-    .map(({ title, layout, write }) => {
-      const w = new FrameWriter()
-      write(w)
-      return `**${title}**\n\n\`\`\`\n${annotate(w.view().slice(), layout)}\n\`\`\``
-    })
-    .join('\n\n')
+  const frames = list.map(({ title, layout, write }) => {
+    const w = new FrameWriter()
+    write(w)
+    return `# ${title}\n${annotate(w.view().slice(), layout)}`
+  })
+  return `${[head, ...frames].join('\n\n')}\n`
 }

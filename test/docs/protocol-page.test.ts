@@ -5,12 +5,22 @@ import { floor, floorRelease } from '../../src/wire/features.js'
 import { errorKindNumbers } from '../../src/wire/generated/layouts.js'
 import { FrameKind } from '../../src/wire/messages.js'
 import { requestRows } from '../../src/wire/requests.js'
+import { examples } from './examples.js'
+import { read, root } from './markdown.js'
 import { pagePath, renewed, sections } from './sections.js'
 
 const page = readFileSync(pagePath, 'utf8')
-if (process.argv.includes('--rewrite')) writeFileSync(pagePath, renewed(page))
+const examplesPath = 'schemas/examples.txt'
+if (process.argv.includes('--rewrite')) {
+  writeFileSync(pagePath, renewed(page))
+  writeFileSync(root + examplesPath, examples())
+}
 
-t.test('the generated parts of docs/reference/wire-protocol.md are what the schemas and encoders say', async t => {
+t.test(`${examplesPath} has the frames that the encoders write`, async t => {
+  t.ok(read(examplesPath) === examples(), 'npm test -- docs/protocol-page --rewrite brings it up to date')
+})
+
+t.test('the generated parts of docs/reference/wire-protocol.md are what the code says', async t => {
   const now = readFileSync(pagePath, 'utf8')
   t.ok(now === renewed(now), 'npm test -- docs/protocol-page --rewrite brings it up to date')
   for (const name of Object.keys(sections))

@@ -1,22 +1,21 @@
 /** The claims of docs/reference/wire-protocol.md, checked by a client that was written from it alone. */
-import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { read } from './markdown.js'
 import { body, crc32c, engineKey, frame, framesOf, plainKey, routeBlock, Table, wireKey } from './page-bytes.js'
 import { clientHello, helloFrame } from './page-socket.js'
 
-const page = readFileSync(fileURLToPath(new URL('../../../docs/reference/wire-protocol.md', import.meta.url)), 'utf8')
+const page = read('docs/reference/wire-protocol.md')
+const examples = read('schemas/examples.txt')
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
 const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString('hex')
 
-/** The bytes of an example of section 13, by its title. Offsets must count on. */
+/** The bytes of an example, by its title. Offsets must count on. */
 function example(title: string): Uint8Array {
-  const from = page.indexOf(`**${title}**`)
-  const [, block = ''] = /```\n([^]*?)\n```/.exec(page.slice(from)) ?? []
+  const [, block = ''] = new RegExp(`^# ${RegExp.escape(title)}\\n((?:.+\\n)+)`, 'm').exec(examples) ?? []
   const bytes: number[] = []
-  for (const line of block.split('\n')) {
+  for (const line of block.trimEnd().split('\n')) {
     const [, offset, dump = ''] = /^ *(\d+) {2}((?:[0-9a-f]{2} ?)+)/.exec(line) ?? []
-    if (from < 0 || Number(offset) !== bytes.length) throw new Error(`${title}: "${line}" is not at ${bytes.length}`)
+    if (Number(offset) !== bytes.length) throw new Error(`${title}: "${line}" is not at ${bytes.length}`)
     bytes.push(
       ...dump
         .trim()

@@ -1,4 +1,4 @@
-/** The generated parts of docs/reference/wire-protocol.md: from the schemas, the limits and the real encoders. */
+/** The generated parts of docs/reference/wire-protocol.md: from the table of requests and the limits. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { limits } from '../../src/common/flow/limits.js'
@@ -8,7 +8,6 @@ import { ttlSecondsMax } from '../../src/rawkv/limits.js'
 import { splitKeysMax } from '../../src/server/store/store-handlers.js'
 import type { Sender, Server } from '../../src/wire/request-row.js'
 import { requestRows } from '../../src/wire/requests.js'
-import { examples } from './examples.js'
 import { markdownTable } from './markdown.js'
 
 /** From dist/test/docs/. */
@@ -67,7 +66,7 @@ function limitRows(): string {
   ].join('\n')
 }
 
-export const sections: Readonly<Record<string, () => string>> = { kinds, limits: limitRows, examples }
+export const sections: Readonly<Record<string, () => string>> = { kinds, limits: limitRows }
 
 /** @returns the page with every generated part as it should be */
 export function renewed(page: string): string {
