@@ -1,4 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import type { Field, Schema, Value } from '../../src/config/fields.js'
 import { written } from '../../src/config/load.js'
@@ -35,34 +36,52 @@ function reloadText(schema: Schema, { key, isLive }: Field): string {
   return [...(isOnline ? ['online'] : []), ...(isLive ? ['SIGHUP'] : [])].join(', ')
 }
 
-/** PD has many of a store's keys, some without `server.`. Their rows refer to the store's description if it is the same. */
-function description(schema: Schema, { key, doc }: Field): string {
-  const twin = storeSchema.fields.find(field => field.doc === doc && [key, `server.${key}`].includes(field.key))
-  if (schema !== pdSchema || twin === undefined) return doc.replace(/[|~]/g, '\\$&')
-  return `[As for a store](#store-${twin.key.split('.')[0]}).`
+const cellsOf = (schema: Schema, field: Field): string[] => [
+  code(field.flag === undefined ? '' : `--${field.flag}`),
+  code(valueText(field, field.default)),
+  rangeText(field),
+  reloadText(schema, field),
+]
+
+/** PD has many of a store's keys, some without `server.`. @returns the store's key, if its description is the same */
+const twinOf = (schema: Schema, { key, doc }: Field): Field | undefined =>
+  schema === pdSchema
+    ? storeSchema.fields.find(field => field.doc === doc && [key, `server.${key}`].includes(field.key))
+    : undefined
+
+const storeLink = ({ key }: Field): string => `[As for a store](#store-${key.split('.')[0]})`
+
+/** A key whose row would only repeat the store's is named below the table. */
+function table(schema: Schema, fields: readonly Field[]): string[] {
+  const repeats = fields.filter(field => {
+    const twin = twinOf(schema, field)
+    return twin !== undefined && isDeepStrictEqual(cellsOf(schema, field), cellsOf(storeSchema, twin))
+  })
+  const row = (field: Field): string => {
+    const twin = twinOf(schema, field)
+    const description = twin === undefined ? field.doc.replace(/[|~]/g, '\\$&') : `${storeLink(twin)}.`
+    return `| ${[code(field.key), ...cellsOf(schema, field), description].join(' | ')} |`
+  }
+  const lines = [
+    '| key | flag | default | range | reloadable | description |',
+    '|---|---|---|---|---|---|',
+    ...fields.filter(field => !repeats.includes(field)).map(row),
+  ]
+  const [first] = repeats
+  if (first === undefined) return lines
+  return [...lines, '', `${storeLink(twinOf(schema, first)!)}: ${repeats.map(({ key }) => code(key)).join(', ')}.`]
 }
 
 /** One table per TOML table, in the order of the schema. */
 function section(title: string, schema: Schema): string[] {
   const tableOf = ({ key }: Field): string => (key.includes('.') ? code(`[${key.split('.')[0]}]`) : 'top-level keys')
-  const row = (field: Field): string =>
-    `| ${[
-      code(field.key),
-      code(field.flag === undefined ? '' : `--${field.flag}`),
-      code(valueText(field, field.default)),
-      rangeText(field),
-      reloadText(schema, field),
-      description(schema, field),
-    ].join(' | ')} |`
   return [
     `## ${title}`,
     '',
-    ...[...new Set(schema.fields.map(tableOf))].flatMap(table => [
-      `### ${title}: ${table}`,
+    ...[...Map.groupBy(schema.fields, tableOf)].flatMap(([name, fields]) => [
+      `### ${title}: ${name}`,
       '',
-      '| key | flag | default | range | reloadable | description |',
-      '|---|---|---|---|---|---|',
-      ...schema.fields.filter(field => tableOf(field) === table).map(row),
+      ...table(schema, fields),
       '',
     ]),
   ]

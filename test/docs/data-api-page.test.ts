@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
 import type { JsonSchema } from '@valibot/to-json-schema'
 import t from 'tap'
 import { apiLimits, capacities } from '../../src/api/limits.js'
@@ -36,12 +37,21 @@ const fieldRows = ({ properties = {}, required = [] }: JsonSchema, prefix = ''):
       : fieldRows(field, `${name}.`),
   )
 
+const schemas = jsonSchemas()
+
+/** A check repeats the fields of its read, so its table has only the others. */
+function fieldTable(name: string, schema: JsonSchema): string[] {
+  const readName = name.replace(/Check$/, 'Read')
+  const repeated = readName === name ? [] : fieldRows(schemas[readName]!)
+  const own = fieldRows(schema).filter(row => !repeated.some(other => isDeepStrictEqual(row, other)))
+  const table = markdownTable(['Field', 'Type', 'Meaning'], own)
+  return repeated.length === 0 ? [table] : [`It has the fields of ${link(readName)}, and:`, table]
+}
+
 const schemaSection = ([name, schema]: [string, JsonSchema]): string[] => [
   `### ${name}`,
   ...(schema.description === undefined ? [] : [schema.description]),
-  schema.properties === undefined
-    ? `Type: ${typeText(schema)}.`
-    : markdownTable(['Field', 'Type', 'Meaning'], fieldRows(schema)),
+  ...(schema.properties === undefined ? [`Type: ${typeText(schema)}.`] : fieldTable(name, schema)),
 ]
 
 const all = Object.entries<Route>(routes)
@@ -122,7 +132,7 @@ const sections = [
     ],
   ),
   '## Schemas',
-  ...Object.entries(jsonSchemas()).flatMap(schemaSection),
+  ...Object.entries(schemas).flatMap(schemaSection),
 ]
 const page = `${read(path).split(/(?<=--rewrite -->)/)[0]}\n\n${sections.join('\n\n')}\n`
 if (process.argv.includes('--rewrite')) writeFileSync(root + path, page)

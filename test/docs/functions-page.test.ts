@@ -5,12 +5,19 @@ import t from 'tap'
 import { signatures } from '../../src/coprocessor/functions/registry.js'
 import { signatureNames } from '../../src/coprocessor/tipb/signature-names.js'
 import { newerSignatures, pushedSignatures } from '../coprocessor/pushed-signatures.js'
-import { read, root } from './markdown.js'
+import { markdownTable, read, root } from './markdown.js'
 
 const path = 'docs/reference/coprocessor-functions.md'
 const names = [...pushedSignatures, ...newerSignatures]
 const pushed = [...signatureNames].filter(([, name]) => names.includes(name))
 const missing = names.filter(name => !signatures.has(name))
+
+const listed = pushed.map(([, name]) => ({ ...signatures.get(name), name }))
+const byResult = [...Map.groupBy(listed, ({ result }) => result ?? 'not supported')].map(([result, group]) => [
+  result,
+  group.map(({ name }) => name).join(', '),
+])
+const restrictions = listed.flatMap(({ name, note }) => (note === undefined ? [] : [[name, note]]))
 
 const page = `# Functions that TiDB pushes down
 
@@ -22,14 +29,9 @@ The aggregates are COUNT, SUM, SUM_INT, AVG, MIN, MAX, FIRST_ROW, BIT_AND, BIT_O
 
 \`node dist/test/docs/functions-page.test.js --rewrite\` generates this page from the function registry.
 
-| signature | result | restriction |
-|---|---|---|
-${pushed
-  .map(([, name]) => {
-    const signature = signatures.get(name)
-    return `| ${name} | ${signature?.result ?? 'not supported'} | ${signature?.note ?? ''} |`
-  })
-  .join('\n')}
+${markdownTable(['signature', 'restriction'], restrictions)}
+
+${markdownTable(['result', 'signatures'], byResult)}
 `
 if (process.argv.includes('--rewrite')) writeFileSync(join(root, path), page)
 
