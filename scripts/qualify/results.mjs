@@ -1,5 +1,5 @@
 // @ts-check
-// What the recorded results say about a release, and their table in the manual. No I/O.
+// What the recorded results say about a release, and their table in test/TOOLS.md. No I/O.
 import assert from 'node:assert/strict'
 
 /** @typedef {import('./rows.mjs').Row} Row */
@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 /** @typedef {Record<string, Result>} Results  by the name of the row */
 
 export const resultsFile = 'test/qualification.json'
-export const resultsPage = 'docs/evaluate/testing.md'
+export const resultsPage = 'test/TOOLS.md'
 
 /**
  * A result counts only for the version and the command that gave it.

@@ -18,7 +18,7 @@ import {
 import { dataFolder, rows, type Row } from '#scripts/qualify/rows.mjs'
 import { markOf } from '#scripts/qualify/run-row.mjs'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { exists, read } from '../docs/markdown.js'
+import { codeSpans, exists, read } from '../docs/markdown.js'
 import { temporaryFolder, writeFiles } from './kit.js'
 
 const runner = `import { qualify } from ${JSON.stringify(join(packageRoot, 'scripts/qualify/qualify.mjs'))}
@@ -248,7 +248,7 @@ t.test('a row that hangs fails, and no row leaves a process to the next', async 
   t.strictSame(repository.lines('pids').map(isAlive), [false])
 })
 
-t.test('the real rows name programs that exist, and the manual has their recorded results', async t => {
+t.test('the real rows name programs that exist, and the table has their recorded results', async t => {
   t.equal(new Set(rows.map(({ name }) => name)).size, rows.length)
   for (const { name, command, paths = [], isPackaged = false } of rows) {
     t.equal(command.startsWith('npm '), isPackaged, `${name}: only a packaged row goes through npm`)
@@ -260,4 +260,12 @@ t.test('the real rows name programs that exist, and the manual has their recorde
   const [page, { version }] = [read(resultsPage), manifest]
   const results = currentResults(rows, JSON.parse(read(resultsFile)) as Results, version)
   t.equal(page, withTable(page, tableOf(rows, results, version)), 'after a change, run npm run qualify -- --report')
+})
+
+t.test('the manual says what each row shows', async t => {
+  const named = codeSpans(read('docs/evaluate/testing.md'))
+  t.strictSame(
+    rows.map(({ name }) => name).filter(name => !named.includes(name)),
+    [],
+  )
 })
