@@ -1,3 +1,4 @@
+import { builtinModules } from 'node:module'
 import { importX } from 'eslint-plugin-import-x'
 import tseslint from 'typescript-eslint'
 import { exempt } from './scripts/lint/exempt.mjs'
@@ -51,14 +52,17 @@ const dateValueFiles = ['src/client/table/{text-forms,values}.ts', 'src/client/t
 const generatedFiles = '**/generated/**'
 
 const useEnv = 'The simulator runs this file, so use Env. eslint.config.mjs lists the files that need not.'
-const systemGlobals = [...timerNames, 'performance', 'queueMicrotask', 'crypto', 'WeakRef', 'FinalizationRegistry', 'Intl']
+const systemGlobals = [...timerNames, 'performance', 'queueMicrotask', 'crypto', 'WeakRef', 'FinalizationRegistry', 'Intl', 'global']
 const systemProperties = [
   { object: 'Date', property: 'now' },
   { object: 'Temporal', property: 'Now' },
   { object: 'Math', property: 'random' },
+  ...['Math', 'process'].map(property => ({ object: 'globalThis', property })),
   ...['hrtime', 'nextTick', 'env', 'pid', 'exit'].map(property => ({ object: 'process', property })),
 ].map(entry => ({ ...entry, message: useEnv }))
 const localeCompare = { property: 'localeCompare', message: 'The result depends on the machine, and the simulator runs this file.' }
+/** Node's modules without their prefix. */
+const bareBuiltins = `^(${builtinModules.join('|')})$`
 const runtimeImports = '^\\..*/(runtime/|real-time\\.js$)'
 const currentDate = { selector: 'CallExpression[callee.name=Date], NewExpression[callee.name=Date][arguments.length=0]', message: useEnv }
 const promises = {
@@ -121,7 +125,7 @@ export default tseslint.config(
     rules: {
       'no-restricted-globals': restrictGlobals([...systemGlobals, 'Date']),
       'no-restricted-properties': ['error', ...systemProperties, localeCompare],
-      'no-restricted-imports': restrictImports(runtimeImports, '^node:(?!buffer$)'),
+      'no-restricted-imports': restrictImports(runtimeImports, bareBuiltins, '^node:(?!buffer$)'),
     },
   },
   // These sort rows only for display.
@@ -134,7 +138,7 @@ export default tseslint.config(
   {
     files: pureFiles,
     ignores: [...systemFiles, generatedFiles],
-    rules: { 'no-restricted-imports': restrictImports(runtimeImports, '^node:') },
+    rules: { 'no-restricted-imports': restrictImports(runtimeImports, bareBuiltins, '^node:') },
   },
   {
     files: pureFiles,

@@ -51,10 +51,16 @@ t.test('a slow reader gets every line of a long file', async t => {
   t.equal(count, 5_000)
 })
 
-t.test('a stream fails on a missing file, a cut character and an endless line', async t => {
+t.test('an invalid unit of UTF-16 marks only its line', async t => {
+  const lines = await linesFrom(t, [utf16('# \ud83d\na = 1\nbc').subarray(0, -1)])
+  t.strictSame(
+    lines.map(({ mistake }) => mistake !== undefined),
+    [true, false, true],
+  )
+})
+
+t.test('a stream fails on a missing file and on an endless line', async t => {
   await t.rejects(streamLines(join(folder(t), 'absent')).next(), { message: /absent cannot be read/ })
-  const cut = [utf16('a\nbc').subarray(0, -1)]
-  await t.rejects(linesFrom(t, cut), { message: /^standard input .*not valid UTF-16/ })
   const endless = new Array<Buffer>(65).fill(Buffer.alloc(1 << 20, 'x'))
   await t.rejects(linesFrom(t, endless), { message: /longer than the limit of 67108864 bytes/ })
 })
@@ -68,7 +74,8 @@ t.test('an error names the file, the line and the cause', async t => {
   t.throws(read(Buffer.from('a\nZürich\n', 'latin1')), /input:2: .*not valid UTF-8.*Windows-1252/)
   t.throws(read(Buffer.from('a = 1', 'utf16le')), /input:1: .*UTF-16 without a byte order mark/)
   t.throws(read(Buffer.from('fffe000061000000', 'hex')), /UTF-32/)
-  t.throws(read(utf16('a\nbc').subarray(0, -1)), /input cannot be read: it is not valid UTF-16/)
+  t.throws(read(Buffer.from('\na', 'utf16le')), /input:1: .*UTF-16 without a byte order mark/)
+  t.throws(read(utf16('a\nbc').subarray(0, -1)), /input:2: the line is not valid UTF-16/)
   t.equal(read(Buffer.from('\ufffd'))(), '\ufffd', 'a replacement character that is really there is text')
   t.throws(() => readText(join(dir, 'absent')), /absent cannot be read: there is no such file/)
   t.throws(() => readText(dir), /it is a directory/)

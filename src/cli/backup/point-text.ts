@@ -28,8 +28,11 @@ function atMs(ms: number): WantedPoint {
   return { fromTs: composeTs(ms, 0), toTs: composeTs(ms, logicalMax) }
 }
 
-/** @param localZone  the zone of a time that names none @throws InvalidArgumentError */
-export function parsePoint(given: string, nowMs: number, localZone: string): TypedPoint {
+/**
+ * @param localZone  the zone of a time that names none. undefined: this machine's has no name, as with TZ=:/etc/localtime
+ * @throws InvalidArgumentError
+ */
+export function parsePoint(given: string, nowMs: number, localZone: string | undefined): TypedPoint {
   const text = given.trim()
   if (text.toLowerCase() === 'latest') return { wanted: 'latest' }
   // A shorter number is more likely a Unix time or a date, and must not pass for a timestamp.
@@ -47,7 +50,7 @@ export function parsePoint(given: string, nowMs: number, localZone: string): Typ
   }
 }
 
-function parseTime(text: string, localZone: string): TypedPoint {
+function parseTime(text: string, localZone: string | undefined): TypedPoint {
   const match = timePattern.exec(text)
   if (match === null) throw expected()
   const parts: readonly (string | undefined)[] = match.slice(1)
@@ -70,12 +73,22 @@ function parseTime(text: string, localZone: string): TypedPoint {
     throw new InvalidArgumentError(
       `Write the zone "${zone}" as an offset such as +01:00, or as a name such as Europe/Berlin.`,
     )
-  const ms = inZone(wall, zone || localZone)
-  if (zone !== '') return { wanted: atMs(ms) }
+  if (zone !== '') return { wanted: atMs(inZone(wall, zone)) }
+  const local = localZone ?? machineOffsetNear(wall)
+  const ms = inZone(wall, local)
   return {
     wanted: atMs(ms),
-    note: `'${text}' names no zone, so it was read in ${localZone}: ${new Date(ms).toISOString()}`,
+    note: `'${text}' names no zone, so it was read in ${local}: ${new Date(ms).toISOString()}`,
   }
+}
+
+/** Such as +01:00. */
+function machineOffsetNear(wall: Temporal.PlainDateTime): string {
+  const [before, after] = [-1, 1].map(days =>
+    new Date(inZone(wall.add({ days }), 'UTC')).toTimeString().replace(/.*GMT(...)(..).*/, '$1:$2'),
+  )
+  if (before === after) return before!
+  throw new InvalidArgumentError("This machine's clock changes near that time: add an offset such as +01:00.")
 }
 
 function fixedOffsetMs(zone: string): number | undefined {

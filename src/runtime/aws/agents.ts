@@ -99,7 +99,7 @@ async function dial(destination: Destination, silenceMs: number, closed: AbortSi
     if (proxy === undefined) return await open(destination, signal)
     socket = await open(addressOf(proxy), signal)
     timer.refresh()
-    if (isSocks(proxy)) await tunnelBySocks(socket, proxy, destination, signal)
+    if (isSocks(proxy)) await tunnelBySocks(socket, proxy, destination, signal, silenceMs)
     else if (destination.isTls) await tunnelByHttp(socket, proxy, destination, signal)
     timer.refresh()
     return destination.isTls ? await open(destination, signal, socket) : socket

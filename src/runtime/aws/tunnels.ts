@@ -41,6 +41,7 @@ export async function tunnelBySocks(
   proxy: URL,
   { host, port }: Destination,
   signal: AbortSignal,
+  silenceMs: number,
 ): Promise<void> {
   using _cancel = addAbortListener(signal, () => socket.destroy())
   const login = proxy.username !== '' && { userId: unescape(proxy.username), password: unescape(proxy.password) }
@@ -49,6 +50,7 @@ export async function tunnelBySocks(
     proxy: { type: 5, host: proxy.hostname, port: socket.remotePort ?? 0, ...login },
     destination: { host, port },
     existing_socket: socket,
+    timeout: silenceMs,
   }).catch(({ message }: Error) => {
     // Keep only the message, because the library's error holds the password.
     const isFinal = /authentication|handshake|NotAllowed/i.test(message)

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 import { Readable } from 'node:stream'
+import { TextDecoder } from 'node:util'
 import { encodingOf } from '../../common/encoding/bytes.js'
 
 /** A text file cannot be read or decoded. The message names the file, and the line if there is one. */
@@ -14,7 +15,7 @@ export interface TextLine {
   readonly number: number
   /** The line without its line ending. Invalid bytes are U+FFFD. */
   readonly text: string
-  /** Set if the line has bytes that are not valid UTF-8. It names neither file nor line. */
+  /** Set if the line has bytes that are invalid in the file's encoding. It names neither file nor line. */
   readonly mistake?: string
 }
 
@@ -25,6 +26,7 @@ const chunkBytes = 64 << 10
 const notUtf8 =
   'the line is not valid UTF-8; the encoding is probably Windows-1252 or Latin-1. Save the file as UTF-8, or convert it with ' +
   'iconv -f WINDOWS-1252 -t UTF-8'
+const notUtf16 = 'the line is not valid UTF-16. Save the file as UTF-8'
 
 /** `-` is standard input. */
 export const nameOfFile = (path: string): string => (path === '-' ? 'standard input' : path)
@@ -44,20 +46,46 @@ export function pastedTextHint(line: string): string {
  * Converts the chunks of a file to UTF-8, with one character for each byte. Lines are split in that form, so that each can be checked
  * alone, and because `readline` would also end a line at U+2028.
  */
-function converterFor(start: Buffer): (chunk: Buffer, isLast: boolean) => string {
-  const decoder = new TextDecoder(encodingOf(start), { fatal: true })
-  return (chunk, isLast) =>
-    (decoder.encoding === 'utf-8' ? chunk : Buffer.from(decoder.decode(chunk, { stream: !isLast }))).toString('latin1')
-}
+class Converter {
+  readonly #decoder: TextDecoder
+  /** Shows whether a U+FFFD stands for an invalid unit of UTF-16. undefined once one has. */
+  #strict: TextDecoder | undefined
+  #start = ''
 
-function lineOf(path: string, number: number, converted: string): TextLine {
-  if (number === 1 && converted.substring(0, 2).includes('\0'))
+  constructor(
+    readonly path: string,
+    start: Buffer,
+  ) {
+    this.#decoder = new TextDecoder(encodingOf(start))
+    this.#strict = new TextDecoder(encodingOf(start), { fatal: true })
+  }
+
+  convert(chunk: Buffer, isLast: boolean): string {
+    const text = this.#decoder.encoding === 'utf-8' ? chunk.toString('latin1') : this.#fromUtf16(chunk, !isLast)
+    this.#start += text.substring(0, 2 - this.#start.length)
+    if (!this.#start.includes('\0')) return text
     throw new TextFileError(
-      `${nameOfFile(path)}:1: the file is binary, UTF-32, or UTF-16 without a byte order mark. Save it as UTF-8`,
+      `${nameOfFile(this.path)}:1: the file is binary, UTF-32, or UTF-16 without a byte order mark. Save it as UTF-8`,
     )
-  const bytes = Buffer.from(converted, 'latin1')
-  // Concatenated files have a byte order mark at the start of later lines too.
-  return { number, text: bytes.toString().replace(/^\ufeff+/, ''), ...(!isUtf8(bytes) && { mistake: notUtf8 }) }
+  }
+
+  lineOf(number: number, converted: string): TextLine {
+    const bytes = Buffer.from(converted, 'latin1')
+    const mistake = this.#decoder.encoding === 'utf-8' ? notUtf8 : notUtf16
+    // Concatenated files have a byte order mark at the start of later lines too.
+    return { number, text: bytes.toString().replace(/^\ufeff+/, ''), ...(!isUtf8(bytes) && { mistake }) }
+  }
+
+  /** An invalid unit becomes an invalid byte. */
+  #fromUtf16(chunk: Buffer, stream: boolean): string {
+    try {
+      this.#strict?.decode(chunk, { stream })
+    } catch {
+      this.#strict = undefined
+    }
+    const text = Buffer.from(this.#decoder.decode(chunk, { stream })).toString('latin1')
+    return this.#strict === undefined ? text.replaceAll('\xef\xbf\xbd', '\xff') : text
+  }
 }
 
 export function unreadable(path: string, error: unknown): TextFileError {
@@ -67,7 +95,6 @@ export function unreadable(path: string, error: unknown): TextFileError {
     ENOENT: 'there is no such file',
     EISDIR: 'it is a directory',
     EACCES: 'permission denied',
-    ERR_ENCODING_INVALID_ENCODED_DATA: 'it is not valid UTF-16. Save it as UTF-8',
   }
   return new TextFileError(`${nameOfFile(path)} cannot be read: ${reasons[code] ?? message}`, { cause: error })
 }
@@ -76,9 +103,10 @@ export function unreadable(path: string, error: unknown): TextFileError {
 export function readLines(path: string): TextLine[] {
   try {
     const bytes = readLimited(path)
-    const lines = converterFor(bytes)(bytes, true).split(/\r\n?|\n/)
+    const converter = new Converter(path, bytes)
+    const lines = converter.convert(bytes, true).split(/\r\n?|\n/)
     if (lines.at(-1) === '') lines.pop()
-    return lines.map((line, at) => lineOf(path, at + 1, line))
+    return lines.map((line, at) => converter.lineOf(at + 1, line))
   } catch (error) {
     throw unreadable(path, error)
   }
@@ -101,29 +129,28 @@ function readLimited(path: string): Buffer {
   }
 }
 
-/** It also limits the length of a line, which `readline` does not. */
-async function* convertedChunks(path: string, input: AsyncIterable<Buffer>): AsyncGenerator<string> {
-  let convert: ReturnType<typeof converterFor> | undefined
-  let lineBytes = 0
-  for await (const chunk of input) {
-    const text = (convert ??= converterFor(chunk))(chunk, false)
-    const lineStart = Math.max(text.lastIndexOf('\n'), text.lastIndexOf('\r')) + 1
-    lineBytes = lineStart > 0 ? text.length - lineStart : lineBytes + text.length
-    if (lineBytes > textBytesMax)
-      throw new TextFileError(`${nameOfFile(path)} has a line that is longer than the limit of ${textBytesMax} bytes`)
-    if (text !== '') yield text
-  }
-  convert?.(Buffer.alloc(0), true)
-}
-
 /** The lines of a file or of standard input (`-`), as they arrive. @throws TextFileError */
 export async function* streamLines(path: string): AsyncGenerator<TextLine> {
   const { createInterface } = await import('node:readline')
   const source = path === '-' ? process.stdin : createReadStream(path)
-  const input = Readable.from(convertedChunks(path, source))
+  let converter: Converter | undefined
+  /** It also limits the length of a line, which `readline` does not. */
+  async function* converted(): AsyncGenerator<string> {
+    let lineBytes = 0
+    for await (const chunk of source as AsyncIterable<Buffer>) {
+      const text = (converter ??= new Converter(path, chunk)).convert(chunk, false)
+      const lineStart = Math.max(text.lastIndexOf('\n'), text.lastIndexOf('\r')) + 1
+      lineBytes = lineStart > 0 ? text.length - lineStart : lineBytes + text.length
+      if (lineBytes > textBytesMax)
+        throw new TextFileError(`${nameOfFile(path)} has a line that is longer than the limit of ${textBytesMax} bytes`)
+      if (text !== '') yield text
+    }
+    yield converter?.convert(Buffer.alloc(0), true) ?? ''
+  }
+  const input = Readable.from(converted())
   let number = 0
   try {
-    for await (const line of createInterface({ input, crlfDelay: Infinity })) yield lineOf(path, ++number, line)
+    for await (const line of createInterface({ input, crlfDelay: Infinity })) yield converter!.lineOf(++number, line)
   } catch (error) {
     throw unreadable(path, error)
   } finally {
