@@ -2,7 +2,7 @@
 // Searches for a seed of the simulator that finds an injected bug. A cluster seed takes seconds, so the likeliest are tried first.
 import { fork } from 'node:child_process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { brokenPatch } from './injected-bugs.mjs'
+import { brokenPatch } from './plants.mjs'
 import { testFlags } from './testing/node-tuning.mjs'
 
 /**
@@ -154,7 +154,7 @@ function runClean(level, options, { phase, simulatedMs = 0 }) {
  * @param {Search} search
  * @param {Tried} before  what an earlier search has tried
  * @param {(tried: Tried) => void} onProgress
- * @returns {Promise<object>} a row of search-injected-bugs.mjs
+ * @returns {Promise<object>} a row of hunt-plants.mjs
  */
 export async function searchSeeds(bug, bundle, search, before, onProgress) {
   const [simulator, tried] = [new Simulator(bundle), { ...before }]

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
 import { addonPath } from './install/first-use.mjs'
-import { brokenPatch, plantedFiles } from './injected-bugs.mjs'
+import { brokenPatch, plantedFiles } from './plants.mjs'
 
 /** @typedef {{ rule: string, facts: string, isAborted: boolean }} Failure */
 
@@ -62,7 +62,7 @@ export function copyBuild(bug, folder) {
  * Runs the test in a copy of the build.
  * @param {{ test: string }} bug
  * @param {string} folder  empty, and inside dist/
- * @returns {object} a row of search-injected-bugs.mjs
+ * @returns {object} a row of hunt-plants.mjs
  */
 export function searchInTest(bug, folder) {
   const started = performance.now()

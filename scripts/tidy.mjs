@@ -6,7 +6,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { packageRoot } from './install/package-root.mjs'
 import { checkImports } from './lint/imports.mjs'
-import { ownPlants, readPlants } from './injected-bugs.mjs'
+import { ownPlants, readPlants } from './plants.mjs'
 
 const root = resolve(process.argv[2] ?? packageRoot)
 const readmeLinesMax = 79

@@ -46,7 +46,7 @@ export const rows = [
   { name: 'sim-indexes', minutes: 5, command: `${karst} sim scenario indexes --seeds 100` },
   { name: 'sim-expiry', minutes: 10, command: `${karst} sim scenario expiry --seeds 100` },
   // The bugs that are left out are compiled against the system's RocksDB, or compared with the addon for it.
-  { name: 'injected-bugs', minutes: 25, command: "node scripts/search-injected-bugs.mjs --except '^(native|model|reads)-'" },
+  { name: 'injected-bugs', minutes: 25, command: "node scripts/hunt-plants.mjs --except '^(native|model|reads)-'" },
 
   { name: 'client-go', minutes: 5, programs: go, command: `${compat} client-go --faults` },
   { name: 'client-go-suite', minutes: 5, ...suite, paths: ['QUALIFY_CLIENT_GO'], command: `${compat} client-go-suite "$QUALIFY_CLIENT_GO"` },

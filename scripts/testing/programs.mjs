@@ -17,7 +17,7 @@ export const programs = {
       '--asan': { path: 'dist/test/engine/asan-main.js' },
       '--fuzz': { path: 'dist/test/wire/fuzz-main.js' },
       '--fuzz-log': { path: 'dist/test/engine/raft-log-fuzz-main.js' },
-      '--injected-bugs': { path: 'scripts/search-injected-bugs.mjs' },
+      '--injected-bugs': { path: 'scripts/hunt-plants.mjs' },
       '--raft-replay': { path: 'dist/test/raft/replay/main.js' },
       '--tenant-restore': { path: 'dist/test/backup/tenant-restore-main.js' },
       '--reads': { path: 'dist/test/coprocessor/differential/main.js' },

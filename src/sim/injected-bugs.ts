@@ -27,7 +27,7 @@ interface Bug {
   readonly mistakes: string[]
 }
 
-/** The exports of scripts/injected-bugs.mjs. */
+/** The exports of scripts/plants.mjs. */
 interface BugTools {
   readonly ownPlants: string
   readPlants(folder: string): Bug[]
@@ -52,7 +52,7 @@ export function refuseBugOption(sim: Command): void {
 async function loadTools(): Promise<BugTools | undefined> {
   if (!existsSync(join(root, 'test/injected-bugs'))) return undefined
   try {
-    return (await import(pathToFileURL(join(root, 'scripts/injected-bugs.mjs')).href)) as BugTools
+    return (await import(pathToFileURL(join(root, 'scripts/plants.mjs')).href)) as BugTools
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND') return undefined
     throw error

@@ -60,6 +60,12 @@ for (const [name, generate] of Object.entries(keys)) {
   })
 }
 
+t.test('a CA whose kind of key cannot sign gets advice', async t => {
+  const home = folder(t)
+  openssl(home, 'req -x509 -newkey ed448 -nodes -keyout ca-key.pem -subj /CN=CA -out ca.pem')
+  await t.rejects(new CertificateAuthority(home).issue('node'), { message: /is not an RSA.*karst cluster replace-ca/ })
+})
+
 t.test('the first CA of the file signs, and only with its own key', async t => {
   const old = await new CertificateAuthority(folder(t)).create()
   const next = await new CertificateAuthority(folder(t)).create()

@@ -59,7 +59,7 @@ t.test('the drill is deterministic', { skip: !isLong }, async t => {
 })
 
 t.test('the drill catches the injected bugs', { skip: !isLong }, async t => {
-  const searchScript = fileURLToPath(new URL('../../../scripts/search-injected-bugs.mjs', import.meta.url))
+  const searchScript = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
   const names = [
     'disaster-recovery-unnoticed',
     'disaster-copy-overwrites-log',

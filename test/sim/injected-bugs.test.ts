@@ -8,7 +8,7 @@ import t from 'tap'
 import { isLong, longOnly } from '../long.js'
 import { seed } from '../seed.js'
 
-const searchScript = fileURLToPath(new URL('../../../scripts/search-injected-bugs.mjs', import.meta.url))
+const searchScript = fileURLToPath(new URL('../../../scripts/hunt-plants.mjs', import.meta.url))
 const ownBugs = fileURLToPath(new URL('../../../test/injected-bugs', import.meta.url))
 const throwingChange = `[[change]]
 file = "src/raft/raft-log.ts"

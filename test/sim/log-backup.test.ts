@@ -17,7 +17,7 @@ interface Tools {
   buildPlanted(bug: Bug, outfile: string, sourcemap: boolean, contents: string): Promise<void>
 }
 
-const tools = (await import(new URL('../../../scripts/injected-bugs.mjs', import.meta.url).href)) as Tools
+const tools = (await import(new URL('../../../scripts/plants.mjs', import.meta.url).href)) as Tools
 const bugs = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('log-backup-'))
 const options = { untilMs: undefined, print: undefined, wallMs: () => 0 }
 

@@ -18,7 +18,7 @@ interface Tools {
   buildPlanted(bug: Bug, outfile: string): Promise<void>
 }
 
-const tools = (await import(new URL('../../../scripts/injected-bugs.mjs', import.meta.url).href)) as Tools
+const tools = (await import(new URL('../../../scripts/plants.mjs', import.meta.url).href)) as Tools
 const bugs = tools.readPlants(tools.ownPlants).filter(({ name }) => name.startsWith('obtained-'))
 const onlyDrill = { seed: 1, untilMs: 0, print: undefined }
 

@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 import { addonSources } from './install/files.mjs'
 import { nodeHeaders } from './install/system-packages.mjs'
 import { unityUnits } from './install/unity-units.mjs'
-import { brokenPatch, buildPlanted, ownPlants, plantedFiles, readPlants } from './injected-bugs.mjs'
+import { brokenPatch, buildPlanted, ownPlants, plantedFiles, readPlants } from './plants.mjs'
 import { copyBuild } from './test-injected-bugs.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')

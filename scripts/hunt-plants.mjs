@@ -1,21 +1,21 @@
 #!/usr/bin/env node
 // Hunts bugs on purpose: each is built into a simulator of its own, which runs seed after seed until a rule breaks.
-//   npm test -- --plants                           all of test/plants
-//   npm test -- --plants P4 P9 --seeds 2000        some of them, for longer
-//   npm test -- --plants --dir /somewhere          plant files from elsewhere; scripts/plants.mjs says what is in one
-//   npm test -- --plants P10 --disks               where disks fail, too: seeds of `karst sim --disks`
-//   npm test -- --plants P4 --seed 7 --level raft --log    one seed, event by event
-//   npm test -- --plants --record --progress FILE  write each new seed into its bug's file; a second call continues from FILE
-//   npm test -- --plants --minutes 5 --except '^native-'   start no run after 5 minutes; leave out the names that match
+//   npm test -- --injected-bugs                           all of test/injected-bugs
+//   npm test -- --injected-bugs P4 P9 --seeds 2000        some of them, for longer
+//   npm test -- --injected-bugs --dir /somewhere          plant files from elsewhere; scripts/plants.mjs says what is in one
+//   npm test -- --injected-bugs P10 --disks               where disks fail, too: seeds of `karst sim --disks`
+//   npm test -- --injected-bugs P4 --seed 7 --level raft --log    one seed, event by event
+//   npm test -- --injected-bugs --record --progress FILE  write each new seed into its bug's file; a second call continues from FILE
+//   npm test -- --injected-bugs --minutes 5 --except '^native-'   start no run after 5 minutes; leave out the names that match
 // A bug is found if a seed or test fails with it and passes without it. A crash or a timeout is no find.
 // Another rule than the file's `oracle` may break first. That counts, and the summary names those bugs.
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { huntInModel, huntInReads, huntNative, isInNativeReader } from './native-injected-bugs.mjs'
+import { huntInModel, huntInReads, huntNative, isInNativeReader } from './native-plants.mjs'
 import { searchInTest } from './test-injected-bugs.mjs'
-import { buildPlanted, fingerprintOf, isSimulated, levelsOf, ownPlants, readPlants, recordSeed } from './injected-bugs.mjs'
+import { buildPlanted, fingerprintOf, isSimulated, levelsOf, ownPlants, readPlants, recordSeed } from './plants.mjs'
 import { cleanSimulator, optionsOf, searchSeeds } from './seed-search.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
