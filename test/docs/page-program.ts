@@ -12,7 +12,8 @@ const exampleMsMax = 180_000
 /** An example ends before optimized code or a collection of young objects would pay off. */
 const nodeFlags = ['--no-opt', '--min-semi-space-size=16']
 
-export function testExamplesOf(page: string): void {
+/** @param pdAddress  replaces the address of `npm start` in the examples */
+export function testExamplesOf(page: string, pdAddress?: string): void {
   t.test(`the examples of ${page} run to their end`, async t => {
     const text = read(page)
     t.same(
@@ -28,7 +29,7 @@ export function testExamplesOf(page: string): void {
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(root, join(project, 'node_modules/karst'))
     symlinkSync(join(root, 'node_modules/zod'), join(project, 'node_modules/zod'))
-    writeFileSync(join(project, 'example.mjs'), program)
+    writeFileSync(join(project, 'example.mjs'), pdAddress ? program.replaceAll('127.0.0.1:2379', pdAddress) : program)
     const { stdout } = await promisify(execFile)(process.execPath, [...nodeFlags, 'example.mjs'], {
       cwd: project,
       timeout: exampleMsMax,
