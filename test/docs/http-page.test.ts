@@ -23,13 +23,12 @@ const access = {
   loopback: 'loopback',
 }
 const servers = { all: 'all', store: 'store', pd: 'PD', pdMember: 'any member', pdLeader: 'leader' }
-const head = ['request', 'served by', 'TLS role', 'without TLS', 'keys in']
+const head = ['request', 'served by', 'TLS role', 'without TLS']
 const cellsOf = (route: PageRoute | PdRoute): string[] => [
   `\`${route.name}\``,
   servers[route.server],
   route.role,
   access[route.access],
-  route.keys.join(', '),
 ]
 
 const page = `${[
@@ -37,8 +36,10 @@ const page = `${[
   ...[...new Set(pdRoutes.map(({ topic }) => topic))].flatMap(topic => [
     `## ${topic}`,
     table(
-      [...head, 'JSON format', 'description'],
-      pdRoutes.filter(one => one.topic === topic).map(one => [...cellsOf(one), one.follows, one.doc]),
+      [...head, 'description'],
+      pdRoutes
+        .filter(one => one.topic === topic)
+        .map(one => [...cellsOf(one), one.follows === 'karst' ? `${one.doc} Only in karst.` : one.doc]),
     ),
   ]),
   '## Unsupported paths',

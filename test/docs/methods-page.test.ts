@@ -5,19 +5,14 @@ import { markdownTable } from './markdown.js'
 
 const path = new URL('../../../docs/reference/grpc.md', import.meta.url)
 const servers = { store: 'store', pd: 'PD', both: 'store, PD' }
-const snakeCase = (name: string): string => name.replace(/[A-Z]/g, letter => `_${letter.toLowerCase()}`)
 
 const table = markdownTable(
-  ['Method', 'Served by', 'TLS role', 'Writes', 'Response', 'Keys in'],
-  methodRows.map(({ service, name, server, role, writes, response, keys }) => [
+  ['Method', 'Served by', 'TLS role', 'Writes'],
+  methodRows.map(({ service, name, server, role, writes }) => [
     `\`${service}/${name}\``,
     servers[server],
     role,
     writes ? 'yes' : 'no',
-    response,
-    Object.entries(keys)
-      .flatMap(([field, use]) => (use === 'noKey' ? [] : [`\`${snakeCase(field)}\``]))
-      .join(', '),
   ]),
 )
 const page = `${readFileSync(path, 'utf8').split(/(?<=--rewrite -->)/)[0]}\n\n${table}\n`

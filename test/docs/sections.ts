@@ -23,12 +23,11 @@ const senders: Readonly<Record<Sender, string>> = {
   anyStore: '`store`',
   pd: '`pd`',
 }
-const snakeCase = (name: string): string => name.replace(/[A-Z]/g, letter => `_${letter.toLowerCase()}`)
 
 function kinds(): string {
   const rows = requestRows
     .toSorted((left, right) => left.kind - right.kind)
-    .map(({ kind, name, server, from, role, writes, response, keys }) => [
+    .map(({ kind, name, server, from, role, writes, response }) => [
       kind,
       `\`${name}\``,
       [...new Set(server.map(one => servers[one]))].join(', '),
@@ -36,14 +35,8 @@ function kinds(): string {
       role,
       writes ? 'yes' : 'no',
       response.label,
-      Object.entries(keys)
-        .flatMap(([field, use]) => (use === 'noKey' ? [] : [`\`${snakeCase(field)}\``]))
-        .join(', '),
     ])
-  return markdownTable(
-    ['kind', 'name', 'served by', 'allowed roles', 'TLS role', 'writes', 'response', 'keys in'],
-    rows,
-  )
+  return markdownTable(['kind', 'name', 'served by', 'allowed roles', 'TLS role', 'writes', 'response'], rows)
 }
 
 function limitRows(): string {
