@@ -104,10 +104,11 @@ const scenarios: Record<string, () => Promise<unknown>> = {
       }),
     ),
 
-  // The second keyspace's batch is the last to arrive, and twice as long as the others.
+  // The second keyspace's batch is the last to arrive, and twice as long as the others. The thread that has one of its slices may
+  // lose its core while the others finish, so the median of three runs counts.
   keyspaces: () =>
-    forEach(batchReads, readOf =>
-      withEngine(async engine => {
+    forEach(batchReads, async readOf => {
+      const placeIn = async (engine: RocksEngine): Promise<number> => {
         disk.set('isHeld', 1)
         const batches = Array.from({ length: 200 }, () => readOf(engine, slots(0, 64)))
         const other = readOf(engine, slots(secondKeyspaceRow / 200, 128))
@@ -117,8 +118,10 @@ const scenarios: Record<string, () => Promise<unknown>> = {
         disk.set('isHeld', 0)
         await results
         return await place
-      }),
-    ),
+      }
+      const places = [await withEngine(placeIn), await withEngine(placeIn), await withEngine(placeIn)]
+      return places.sort((left, right) => left - right)[1]
+    }),
 
   // The first slice is cached, and the second one waits for the disk.
   progress: () =>
