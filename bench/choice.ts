@@ -33,9 +33,7 @@ export function partsOf({ scenario: { parts = [], isOrderKept }, names }: Choice
 export const takes = (scenario: Scenario, flag: string): boolean => scenario.takes.split(' ').includes(flag)
 
 /** A scenario that does not take one of these refuses it. It ignores the other options that it does not take. */
-const special = 'keep short open-loop deadlines profile cache-mib with-tls warm-up-ops svg stores nodes charges'.split(
-  ' ',
-)
+const special = 'short open-loop deadlines profile cache-mib with-tls warm-up-ops stores charges'.split(' ')
 
 /** @returns why the command line is wrong */
 export function refusalOf(
@@ -50,7 +48,7 @@ export function refusalOf(
     return given[key] !== undefined && isGiven(key)
   }
   const known = parts.map(part => part.name)
-  const unknown = scenario.takesFile ? undefined : names.find(one => !known.includes(one))
+  const unknown = names.find(one => !known.includes(one))
   if (unknown !== undefined) {
     if (known.length === 0) return `${name} cannot be combined with other workloads`
     const others = scenario === plainWorkloads ? '; karst bench --help also lists the scenarios' : ''
@@ -66,6 +64,5 @@ export function refusalOf(
   const { vs } = options
   if (vs !== undefined && scenario.vs?.includes(isAbsolute(vs) ? 'a checkout' : vs) === false)
     return `${name} takes only ${scenario.vs.join(' or ')} as --vs`
-  if (has('scale-out') && !has('svg')) return '--scale-out needs --svg'
   return scenario.check?.(options, names).find(problem => problem !== false)
 }

@@ -5,7 +5,7 @@ import type { BenchOptions } from './harness/options.js'
 import { groups, plainWorkloads, scenarios, type Part, type Scenario } from './scenarios.js'
 import { workloads } from './workloads/workloads.js'
 
-const overviewFlags = 'in-flight rate seconds rounds warm-up records value-bytes pd vs'.split(' ')
+const overviewFlags = 'in-flight seconds rounds warm-up records value-bytes pd vs'.split(' ')
 const commonFlags = 'set dir json markdown'.split(' ')
 
 const wrapped = (text: string, indent: number): string =>

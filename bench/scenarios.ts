@@ -1,6 +1,6 @@
 /** The table of `karst bench`. The help, the checks of a command line and the defaults all follow from it. */
 import { feedParts } from './feed/parts.js'
-import { geoClients, geoRows } from './geo/rows.js'
+import { geoClients } from './geo/rows.js'
 import type { Bench } from './harness/bench.js'
 import type { BenchOptions } from './harness/options.js'
 import { missingForTikv } from './harness/tools.js'
@@ -10,13 +10,13 @@ import { scaleOutParts } from './scale-out/rows.js'
 import { fullParts, shapeMibMin, shapeRows, sizesMin, usualRegions } from './shape/rows.js'
 import { statementRecordsMin } from './sql/statements.js'
 import {
-  allTikvRows,
   clientGoRows,
   defaultTikvRows,
   largeDefaults,
   largeMibMax,
   sqlRows,
   statementRows,
+  tikvRows,
 } from './tikv/rows.js'
 import { families, workloads } from './workloads/workloads.js'
 
@@ -35,8 +35,6 @@ export interface Scenario extends Part {
   readonly parts?: readonly Part[]
   readonly isOrderKept?: true
   readonly noun?: 'workload' | 'part'
-  /** A file follows the name instead. */
-  readonly takesFile?: true
   /** The flags that it reads, and those that are errors. Default: it refuses `--pd` and `--vs`. */
   readonly takes: string
   readonly refuses?: readonly string[]
@@ -48,10 +46,10 @@ export interface Scenario extends Part {
   readonly load: () => Promise<(bench: Bench, parts: never) => Promise<void>>
 }
 
-const ownClients = ['pd', 'vs', 'rate', 'client']
+const ownClients = ['pd', 'vs', 'client']
 const checkout = ['a checkout']
 const loop = 'in-flight seconds rounds warm-up records value-bytes seed'
-const existing = 'pd api keyspace ca-path cert-path key-path'
+const existing = 'pd keyspace ca-path cert-path key-path'
 const judged = 'It exits with 1 if a measure is invalid or misses its required value.'
 const goDefaults = {
   mib: largeDefaults.mib,
@@ -77,7 +75,7 @@ function checkRecords(names: readonly string[], records: number): string | false
 
 export const plainWorkloads: Scenario = {
   name: 'a workload',
-  about: 'throughput, latency and CPU time of each workload, with each client',
+  about: 'throughput, latency and CPU time of each workload, with the TypeScript client',
   help:
     'Without --pd, it starts PD and three stores. --vs takes tls (mutual TLS), ' +
     'or snapshot (against which karst runs serializable transactions). ' +
@@ -88,16 +86,12 @@ export const plainWorkloads: Scenario = {
     ...families.map(name => ({ name, about: `all ${name}-* workloads`, isOptional: true })),
   ],
   isOrderKept: true,
-  takes: `${loop} ${existing} rate warm-up-ops scan-rows client regions pd-members vs`,
+  takes: `${loop} ${existing} warm-up-ops scan-rows client regions pd-members vs`,
   refuses: [],
   vs: ['tls', 'snapshot'],
   check: ({ vs, pd, client }) => [
     vs === 'tls' && pd !== undefined && '--vs tls starts its own clusters; remove --pd',
-    vs === 'tls' && client.includes('Go') && '--vs tls uses the TypeScript client; remove --client go',
-    pd !== undefined &&
-      client.includes('Go') &&
-      client.length > 1 &&
-      'with --pd, run --client go and the other clients separately',
+    client === 'go' && 'a workload uses the TypeScript client; for client-go, run karst bench client-go',
   ],
   load: async () => (await import('./harness/run.js')).runWorkloads,
 }
@@ -105,7 +99,7 @@ export const plainWorkloads: Scenario = {
 /** @param own  a rule of the scenario itself */
 const checkTikv = ({ vs, tikvDir = '', client }: BenchOptions, own: string | false): (string | false)[] => [
   (vs !== 'tikv' || tikvDir === '') && '--vs tikv and --tikv-dir need each other',
-  client.some(name => name !== 'Go') && '--vs tikv uses client-go; remove --client',
+  client === 'typescript' && '--vs tikv uses client-go; remove --client',
   own,
   missingForTikv(tikvDir).length > 0 &&
     `${tikvDir} has no executable ${missingForTikv(tikvDir).join(' or ')}; check --tikv-dir`,
@@ -115,10 +109,10 @@ export const besideTikv: Scenario = {
   name: '--vs tikv',
   about: 'karst and TiKV in turn, through client-go and TiDB',
   help: `Each row has its own defaults for --in-flight and --seconds. ${largeHelp} It exits with 1 if an operation fails.`,
-  parts: allTikvRows.map(row => ({ ...row, isOptional: !defaultTikvRows.includes(row) })),
+  parts: tikvRows.map(row => ({ ...row, isOptional: !defaultTikvRows.includes(row) })),
   isOrderKept: true,
-  takes: `${trial} scan-rows warehouses tikv-dir svg scale-out`,
-  refuses: ['pd', 'rate'],
+  takes: `${trial} scan-rows warehouses tikv-dir`,
+  refuses: ['pd'],
   defaults: goDefaults,
   check: (options, names) => [...checkTikv(options, checkRecords(names, options.records)), checkMib(options.mib)],
   load: async () => (await import('./tikv/run.js')).runBesideTikv,
@@ -131,7 +125,7 @@ const clients: readonly Scenario[] = [
     help: largeHelp,
     parts: clientGoRows.map(row => ({ ...row, isOptional: row.size === 'large' })),
     takes: `${trial} scan-rows vs`,
-    refuses: ['pd', 'rate', 'client'],
+    refuses: ['pd', 'client'],
     vs: checkout,
     defaults: goDefaults,
     check: ({ mib }) => [checkMib(mib)],
@@ -143,7 +137,7 @@ const clients: readonly Scenario[] = [
     help: largeHelp,
     parts: sqlRows.map(row => ({ ...row, isOptional: !statementRows.includes(row) })),
     takes: `${trial} warehouses vs`,
-    refuses: ['pd', 'rate', 'client'],
+    refuses: ['pd', 'client'],
     vs: checkout,
     defaults: { ...goDefaults, warmUp: 6, rounds: 9 },
     check: ({ records, mib }, names) => [checkRecords(names, records), checkMib(mib)],
@@ -158,21 +152,8 @@ const clients: readonly Scenario[] = [
     ],
     takes: `${loop} with-tls`,
     refuses: ownClients,
-    defaults: { client: ['Go'], inFlight: [64], seconds: 2, warmUp: 5, rounds: 5, records: 50_000, regions: 16 },
+    defaults: { inFlight: [64], seconds: 2, warmUp: 5, rounds: 5, records: 50_000, regions: 16 },
     load: async () => (await import('./harness/run.js')).runTargets,
-  },
-  {
-    name: 'chart',
-    about: 'chart [FILE] draws the --json file of a run with --vs tikv, the one in --scale-out, or both',
-    takesFile: true,
-    isOrderKept: true,
-    takes: 'svg scale-out',
-    refuses: [],
-    check: ({ svg, scaleOut }, [file = scaleOut, ...more]) => [
-      (file === undefined || more.length > 0 || svg === undefined) &&
-        'chart needs one --json file of --vs tikv or --scale-out, and --svg',
-    ],
-    load: async () => (await import('./tikv/chart-files.js')).runChart,
   },
 ]
 
@@ -249,9 +230,8 @@ const failures: readonly Scenario[] = [
   },
   {
     name: 'geo',
-    about: 'three zones with delays between them',
-    help: judged,
-    parts: [...geoRows.map(({ name, situation }) => ({ name, about: situation })), ...geoClients],
+    about: 'the round trips of requests from three zones with delays between them',
+    parts: geoClients,
     takes: '',
     load: async () => (await import('./geo/run.js')).runGeo,
   },
@@ -265,16 +245,12 @@ const overload: Scenario = {
     'calls without a time limit.',
   parts: overloadRows,
   takes: 'open-loop deadlines seconds rounds warm-up records value-bytes client store-cpu cap-with vs tikv-dir',
-  refuses: ['pd', 'rate'],
+  refuses: ['pd'],
   vs: ['tikv'],
   defaults: { seconds: 12, rounds: 3, warmUp: 5, records: 20_000 },
   check: options => [
     options.openLoop !== true && 'overload needs --open-loop',
-    !['', 'Go', 'TypeScript'].includes(options.client.join()) && 'overload takes either go or typescript as --client',
-    options.deadlines === true &&
-      options.client.includes('TypeScript') &&
-      '--deadlines needs client-go; remove --client',
-    options.capWith === 'none' && 'overload derives its rate from slowed stores; remove --cap-with none',
+    options.deadlines === true && options.client === 'typescript' && '--deadlines needs client-go; remove --client',
     atLeast('overload', 'records', options.records, 3),
     ...((options.vs ?? options.tikvDir) === undefined ? [] : checkTikv(options, false)),
   ],
@@ -316,7 +292,7 @@ const regions: readonly Scenario[] = [
   },
   {
     name: 'pd',
-    about: 'PD with modelled stores: GC, backup, splits, a lost host, idle stores, failover',
+    about: 'PD with modelled stores: GC, backup, splits, a lost host, failover',
     takes: 'regions seconds',
     defaults: { regions: 500_000, seconds: 70 },
     load: async () => (await import('./scenarios/pd-scale.js')).runPdScale,
@@ -327,7 +303,7 @@ const regions: readonly Scenario[] = [
     help: `--seconds and --warm-up are those of the real processes. --records and --in-flight are for each store. ${judged}`,
     noun: 'part',
     parts: scaleOutParts,
-    takes: `${loop} stores nodes charges`,
+    takes: `${loop} stores charges`,
     defaults: { seconds: 3, warmUp: 12, rounds: 4, records: 4_000 },
     check: ({ charges }, names) => [
       charges !== undefined && names.includes('fit') && '--charges replaces the part fit; remove one of them',
@@ -370,7 +346,7 @@ const largeData: readonly Scenario[] = [
     name: 'shape full',
     about: 'the bytes that a store reads with a small and cold cache',
     parts: fullParts,
-    takes: 'mib keep seed',
+    takes: 'mib seed',
     defaults: { mib: 8_192 },
     check: ({ mib }) => [atLeast('shape full', 'mib', mib, sizesMin.mib)],
     load: async () => (await import('./shape/full.js')).runFull,
@@ -379,7 +355,7 @@ const largeData: readonly Scenario[] = [
     ...shape,
     name: 'shape miniature',
     about: 'drop a tenth of a scaled-down store',
-    takes: 'regions seconds keep seed',
+    takes: 'regions seconds seed',
     defaults: { regions: usualRegions, seconds: 20 },
     check: options => [atLeast('shape miniature', 'regions', options.regions, sizesMin.regions)],
     load: async () => (await import('./shape/miniature.js')).runMiniature,

@@ -8,7 +8,7 @@ import type { Column } from '../../src/client/table/schema.js'
 import { wireKeyOf } from '../../src/client/table/sources.js'
 import { StoredRow } from '../../src/client/table/stored-row.js'
 import { PackedRows, type Row } from '../../src/common/encoding/rows.js'
-import { Progress } from '../harness/progress.js'
+import { say } from '../harness/progress.js'
 import { fixed } from '../harness/section.js'
 import { saleOf, type Sale } from './data.js'
 
@@ -47,7 +47,7 @@ export async function loadSales(load: Load): Promise<void> {
   const { pd, layout, rows, signal } = load
   const orders = [layout.rows, ...layout.entries]
   const firsts = Array.from({ length: Math.ceil(rows / rowsPerPart) }, (_, part) => part * rowsPerPart)
-  const bar = new Progress(rows * orders.length)
+  say(`writing ${fixed(rows)} rows`)
   await withLink({ pd, timeout: 600_000 }, async link => {
     const tasks = new Tasks({ concurrency: 2, bytesPerSecond: 0, signal }, firsts.length * orders.length)
     const commitTs = await link.pd.tso(1)
@@ -56,11 +56,7 @@ export async function loadSales(load: Load): Promise<void> {
       await tasks.run(firsts, async first => {
         const part = partOf(first, Math.min(first + rowsPerPart, rows))
         await ingestFile({ link, tasks, commitTs }, 'put', PackedRows.of(part))
-        bar.end(part.length)
-        bar.begin(`writing ${fixed(rows)} rows`, 0)
       })
     }
-  }).finally(() => {
-    bar.close()
   })
 }

@@ -1,19 +1,26 @@
 /** `karst bench coprocessor`: push-down queries, one at a time, beside PostgreSQL. */
-import type { Bench } from '../harness/bench.js'
-import { withOwner } from '../harness/cli-service.js'
-import { BenchError, median } from '../harness/figures.js'
-import { residentBytes } from '../harness/processes.js'
+import { scoped, type Bench } from '../harness/bench.js'
+import { BenchError, median, medianOf, sumOf } from '../harness/figures.js'
+import { processCpuMs, residentBytes } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
-import { summarize, type Measurement, type Summary } from '../harness/report.js'
-import { printSection } from '../harness/section.js'
-import { processCpuMs } from '../scale-out/cpu-caps.js'
+import { fixed, printSection } from '../harness/section.js'
+import { findPostgres } from '../systems/postgres.js'
 import { loadSql, works, type Work } from './data.js'
 import { LoadedStore, patient } from './loaded-store.js'
-import { findPostgres, Postgres } from './postgres.js'
+import { Postgres } from './postgres.js'
 
 const runsPerRound = 3
 const peer = 'postgres'
 const cached = 'karst, cached'
+
+/** Of one round, or the medians of all. */
+interface Measurement {
+  readonly work: string
+  readonly system: string
+  readonly perSecond: number
+  readonly serverCpuUs: number
+  readonly clientCpuUs: number
+}
 
 /** A way to run a query. */
 interface Contender {
@@ -82,24 +89,10 @@ async function measure(
           throw new BenchError(`${work}: ${system} and ${contenders[0]!.system} differ`)
         expected.set(at, result)
       }
-      const seconds = times.reduce((sum, ms) => sum + ms) / 1_000
-      const slowest = Math.max(...times)
       measurements.push({
-        system,
-        client: 'one query at a time',
-        sharing: 'shared',
         work,
-        inFlight: 1,
-        rate: 0,
-        round,
-        operations: times.length,
-        failed: 0,
-        seconds,
-        perSecond: times.length / seconds,
-        p50: median(times),
-        p99: slowest,
-        p999: slowest,
-        firstError: undefined,
+        system,
+        perSecond: (1_000 * times.length) / sumOf(times),
         serverCpuUs: median(serverMs) * 1_000,
         clientCpuUs: median(clientMs) * 1_000,
       })
@@ -109,25 +102,22 @@ async function measure(
 }
 
 const heads = ['query', 'system', 'ms', 'server CPU ms', 'client CPU ms', 'speed ×', 'by CPU ×']
-const cpuUs = ({ serverCpuUs, clientCpuUs }: Summary): number => serverCpuUs + clientCpuUs
+const cpuUs = ({ serverCpuUs, clientCpuUs }: Measurement): number => serverCpuUs + clientCpuUs
 
 function report(bench: Bench, measurements: readonly Measurement[], notes: readonly string[]): void {
-  const summaries = summarize(measurements, peer)
-  const find = (work: string, system: string): Summary | undefined =>
-    summaries.find(one => one.work === work && one.system === system)
-  const summary = works
-    .flatMap(({ name }) => summaries.filter(({ work }) => work === name))
-    .map(one => {
-      const other = one.system === peer ? undefined : find(one.work, peer)
-      return { ...one, cpuRatio: other && cpuUs(other) / cpuUs(one) }
-    })
-  const rows = summary.map(one => [
-    one.work,
-    one.system,
-    ...[1e6 / one.perSecond, one.serverCpuUs, one.clientCpuUs].map(us => (us / 1_000).toFixed(1)),
-    ...[one.rateRatio, one.cpuRatio].map(ratio => ratio?.toFixed(2) ?? '–'),
-  ])
-  printSection(bench, { heads, rows, notes, figures: { summary, pairs: [], measurements } })
+  const summary = [...Map.groupBy(measurements, ({ work, system }) => `${work} ${system}`).values()].map(rounds => ({
+    ...rounds[0]!,
+    perSecond: medianOf(rounds, 'perSecond'),
+    serverCpuUs: medianOf(rounds, 'serverCpuUs'),
+    clientCpuUs: medianOf(rounds, 'clientCpuUs'),
+  }))
+  const rows = summary.map(one => {
+    const other = summary.find(({ work, system }) => work === one.work && system === peer && one.system !== peer)
+    const ratios = [other && one.perSecond / other.perSecond, other && cpuUs(other) / cpuUs(one)]
+    const times = [1e6 / one.perSecond, one.serverCpuUs, one.clientCpuUs].map(us => (us / 1_000).toFixed(1))
+    return [one.work, one.system, ...times, ...ratios.map(ratio => fixed(ratio, 2))]
+  })
+  printSection(bench, { heads, rows, notes, figures: { summary, measurements } })
 }
 
 export async function runQueries(bench: Bench): Promise<void> {
@@ -136,9 +126,9 @@ export async function runQueries(bench: Bench): Promise<void> {
   const store = await LoadedStore.start(bench, { withIndex: true })
   const measurements = [] as Measurement[]
   const loadedBytes = residentBytes(store.pid)
-  const postgres = await withOwner(async owner => {
+  const postgres = await scoped(bench, async inner => {
     // PostgreSQL keeps a table in its buffers during a scan only if it takes less than a quarter of them.
-    const server = vs === peer ? await Postgres.start(owner, Math.max(128 << 20, 512 * rows)) : undefined
+    const server = vs === peer ? await Postgres.start(inner, Math.max(128 << 20, 512 * rows)) : undefined
     await server?.send(loadSql(rows))
     for (const work of works) measurements.push(...(await measure(work.name, contendersOf(work, store, server), bench)))
     return server

@@ -1,11 +1,36 @@
 /** The servers' CPU time for each transaction, on one cluster with a feed and on another that never had one. */
-import { inRounds, inTurn, type Bench } from '../harness/bench.js'
+import { inRounds, inTurn, settingsOf, type Bench } from '../harness/bench.js'
+import { median, succeeded } from '../harness/figures.js'
+import { cpuSecondsOf } from '../harness/processes.js'
 import type { Measure } from '../harness/verdicts.js'
-import { costMeasure, startTxnSide, type Cost } from '../tikv/cost.js'
+import { KarstCluster, unsplit } from '../systems/karst-cluster.js'
+import { spreadLeaders } from '../tikv/leaders.js'
+import { goSide } from '../tikv/sides.js'
+import { findWorkload } from '../workloads/workloads.js'
 import { checkRows, withConsumer } from './consumer.js'
 
 /** Covers the transactional keys of `goSide`. */
 const ranges = [['bencht', 'benchu']] as const
+
+interface Cost {
+  readonly operations: number
+  readonly cpuUs: number
+}
+
+/** Starts a cluster that client-go has loaded for two-key transactions. */
+async function startTxnSide(bench: Bench) {
+  const work = findWorkload('txn-2')!
+  const cluster = await KarstCluster.start(bench, { settings: [unsplit] })
+  await spreadLeaders(cluster.pd[0]!, bench.signal)
+  const side = goSide('karst', cluster, bench.options.regions)
+  await side.prepare({ work, inFlight: 1 }, settingsOf(bench))
+  const cost = async (inFlight: number, seconds: number): Promise<Cost> => {
+    const before = cpuSecondsOf(cluster.pids)
+    const { operations } = succeeded(await side.drivers[0]!.run({ work, inFlight }, settingsOf(bench, { seconds })))
+    return { operations, cpuUs: (1e6 * (cpuSecondsOf(cluster.pids) - before)) / operations }
+  }
+  return { cluster, cost }
+}
 
 export async function measureCpu(bench: Bench): Promise<Measure[]> {
   const { warmUp, seconds, inFlight: inFlights } = bench.options
@@ -28,7 +53,16 @@ export async function measureCpu(bench: Bench): Promise<Measure[]> {
       )
     if (warmUp > 0) await pair(0, warmUp)
     const name = `CPU time with a feed, ${inFlight} in flight`
-    results.push(costMeasure(name, 'a feed', await inRounds(bench, name, round => pair(round, seconds))))
+    const pairs = await inRounds(bench, name, round => pair(round, seconds))
+    const [withUs, withoutUs] = [0, 1].map(side => median(pairs.map(both => both[side]!.cpuUs)).toFixed(0))
+    const note = `${withUs} µs for each transaction, and ${withoutUs} µs without a feed.`
+    results.push({
+      name,
+      unit: '×',
+      rounds: pairs.map(([one, other]) => one.cpuUs / other.cpuUs),
+      required: 1.25,
+      note,
+    })
   }
   return results
 }

@@ -16,11 +16,8 @@ async function prepare(cluster: KarstCluster): Promise<FeedPlan> {
   const { options, signal } = cluster.bench
   const prefixes = Array.from({ length: options.regions }, (_, at) => `feed${String(at).padStart(6, '0')}`)
   await spreadLeaders(cluster.pd[0]!, signal)
-  const once = { isV1: true, isOnce: true, seconds: 600, inFlight: 1, valueBytes: 1, splitKeys: prefixes }
-  await runGo(
-    { system: 'karst', address: cluster.pd.join(), ...once, operations: [{ does: 'write', keys: prefixes }] },
-    signal,
-  )
+  const once = { isOnce: true, seconds: 600, inFlight: 1, valueBytes: 1, splitKeys: prefixes }
+  await runGo({ address: cluster.pd.join(), ...once, operations: [{ does: 'write', keys: prefixes }] }, signal)
   await spreadLeaders(cluster.pd[0]!, signal)
   return { ranges: [[prefixes[0]!, 'feee']], rate, prefixes }
 }

@@ -37,8 +37,8 @@ async function write(
   operations: readonly GoOperation[],
   splitKeys: string[] = [],
 ): Promise<void> {
-  const plan = { isV1: true, isOnce: true, seconds: 600, inFlight: 8, valueBytes, operations, splitKeys }
-  succeeded(await runGo({ system: 'karst', address: cluster.pd.join(), ...plan }, cluster.bench.signal))
+  const plan = { isOnce: true, seconds: 600, inFlight: 8, valueBytes, operations, splitKeys }
+  succeeded(await runGo({ address: cluster.pd.join(), ...plan }, cluster.bench.signal))
 }
 
 /** Inserts all rows and then updates them, so that half of the changes have an old value. */

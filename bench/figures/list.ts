@@ -35,8 +35,8 @@ const inWords = (title: string): string =>
 const besideTikv = ({ outcomes }: { readonly outcomes: readonly Outcome[] }): Table =>
   besideTableOf(outcomes.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
 
-const alone = ({ outcomes }: { readonly outcomes: readonly AloneOutcome[] }): Table =>
-  aloneTableOf(outcomes.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
+const alone = (json: { readonly alone: readonly AloneOutcome[] }): Table =>
+  aloneTableOf(json.alone.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
 
 const failover = ({ outages }: { readonly outages: Readonly<Record<string, readonly Outage[]>> }): Table => ({
   heads: ['System', 'Median time to the first write, ms', 'Range, ms'],

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { drawChart, type ChartData } from '../tikv/chart.js'
+import { drawChart, type ChartData } from './chart.js'
 import type { Figure } from './list.js'
 import { blockOf, withBlock, type Result, type Setting } from './page.js'
 
@@ -48,8 +48,7 @@ export class Results {
   publish(figure: Figure, result: Result): void {
     const path = join(this.root, figure.page)
     const page = withBlock(readFileSync(path, 'utf8'), figure, blockOf(figure, result))
-    if (figure.chart !== undefined)
-      replaceFile(join(this.root, figure.chart), drawChart({ ...(result as Result & ChartData), curves: [] }))
+    if (figure.chart !== undefined) replaceFile(join(this.root, figure.chart), drawChart(result as Result & ChartData))
     replaceFile(path, page)
   }
 

@@ -4,8 +4,15 @@ import { BenchError } from '../harness/figures.js'
 import { LineProgram } from '../harness/programs.js'
 import { hasCommand } from '../harness/tools.js'
 import { buildGoProgram } from '../systems/go-load.js'
-import type { ClientReport, Latencies } from './outcomes.js'
-import { sample, secondsText, tripsText, WrongDataError, type Trial } from './trial.js'
+import {
+  sample,
+  secondsText,
+  tripsText,
+  WrongDataError,
+  type ClientReport,
+  type Latencies,
+  type Trial,
+} from './trial.js'
 
 /** The requests of bench/native/client-go/geo, in an order in which each finds the data that it reads. */
 const requests = [
@@ -58,7 +65,7 @@ async function forwarding(trial: Trial, request: Request): Promise<string> {
   }
   const firstMs = performance.now() - cutAtMs
   return (
-    `${situation}: served after ${secondsText(firstMs)}; a transaction that reads and writes then takes ` +
+    `${situation}: served after ${secondsText(firstMs)}; a transaction that reads and writes then has these long round trips: ` +
     tripsText(await sample(() => request('transaction: read, write')))
   )
 }

@@ -1,7 +1,6 @@
 import type { KarstClient } from '../../src/client/client.js'
 import { threeZones, type Zone } from '../../src/verify/zones/three-zones.js'
-import type { ClientReport, Latencies } from './outcomes.js'
-import { Counter, expectValue, oldKey, sample, type Trial } from './trial.js'
+import { Counter, expectValue, oldKey, sample, type ClientReport, type Latencies, type Trial } from './trial.js'
 
 export async function ownClient(trial: Trial): Promise<ClientReport> {
   const byZone: Record<string, Latencies> = {}

@@ -4,8 +4,7 @@ import { shapeTwoCities } from '../../src/verify/zones/three-zones.js'
 import { scoped } from '../harness/bench.js'
 import { openSql } from '../systems/sql-query.js'
 import { startTidb } from '../systems/tidb-system.js'
-import type { ClientReport, Latencies } from './outcomes.js'
-import { sample, WrongDataError, type Trial } from './trial.js'
+import { sample, WrongDataError, type ClientReport, type Latencies, type Trial } from './trial.js'
 
 const staleSeconds = 5
 

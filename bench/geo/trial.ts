@@ -2,36 +2,40 @@ import { regionFrom } from '../../src/cli/ctl/ctl-scatter.js'
 import type { KarstClient } from '../../src/client/client.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
 import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
-import type { RegionId } from '../../src/common/ids.js'
 import { engineKeyOf } from '../../src/rawkv/codec.js'
-import { engineKeyOfText, peersOn, waitCaughtUp } from '../../src/verify/cluster-access.js'
-import { isAlive } from '../../src/verify/process-cluster.js'
-import { patienceMs, waitFor } from '../../src/verify/waiting.js'
-import { farRttMs, shapeTwoCities, threeZones, type Zone } from '../../src/verify/zones/three-zones.js'
+import { engineKeyOfText, waitCaughtUp } from '../../src/verify/cluster-access.js'
+import { patienceMs } from '../../src/verify/waiting.js'
+import { farRttMs, shapeTwoCities } from '../../src/verify/zones/three-zones.js'
 import type { ZoneCluster } from '../../src/verify/zones/zone-cluster.js'
 import { wait, type Bench } from '../harness/bench.js'
 import { BenchError, median } from '../harness/figures.js'
 import { msOf } from '../harness/processes.js'
-import { metricsOf } from '../systems/karst-cluster.js'
 
-export const samples = 9
+/** Latencies of requests from one zone, in ms, by the name of the request. */
+export type Latencies = Readonly<Record<string, readonly number[]>>
+
+export interface ClientReport {
+  readonly byZone: Readonly<Record<string, Latencies>>
+  readonly notes: readonly string[]
+}
+
+const samples = 9
 /** Requests that open connections and fetch routes, and are not measured. */
-export const warmUps = 3
+const warmUps = 3
 
 /** Keys below this one are in another region than the keys from it on, both raw and transactional ones. */
 const secondRegion = 'z'
 const engineKeyOfTxn = (key: string): Uint8Array => engineKeyOf(toTxnKey(0, key))
-/** Written before the first row, so that stale reads can find it. */
+/** Written first, so that stale reads can find it. */
 export const oldKey = { key: 'old', value: 'written first' } as const
 
 /** An upper bound on the round trips to or from zone c that most of these requests made. */
 export const longRoundTrips = (latenciesMs: readonly number[]): number => Math.floor(median(latenciesMs) / farRttMs)
 export const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
-export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
 export const tripsText = (latenciesMs: readonly number[]): string =>
-  `${counted(longRoundTrips(latenciesMs), 'long round trip')} (${median(latenciesMs).toFixed(0)} ms)`
+  `${longRoundTrips(latenciesMs)} (${median(latenciesMs).toFixed(0)} ms)`
 
-/** The cluster returned something else than was written. A row never treats this as mere unavailability. */
+/** The cluster returned something else than was written. A client never treats this as mere unavailability. */
 export class WrongDataError extends BenchError {}
 
 /** @throws WrongDataError */
@@ -72,13 +76,7 @@ export class Counter {
   }
 }
 
-/** The node that leads a Raft group, according to the nodes themselves, and the highest term among them. */
-export interface Leadership {
-  readonly zone: Zone | undefined
-  readonly term: number
-}
-
-/** The cluster that all rows share, and what they observe of it from outside its network. */
+/** The cluster that all clients share. */
 export class Trial {
   /** When `oldKey` was committed. */
   oldKeyAtMs = NaN
@@ -97,22 +95,14 @@ export class Trial {
     this.oldKeyAtMs = performance.now()
   }
 
-  /** Undoes the faults of a row, and waits until the leaders are in a and all replicas have caught up. */
+  /** Undoes what a client has changed in the network, and waits until the leaders are in a and all replicas have caught up. */
   async reset(): Promise<void> {
-    const {
-      cluster,
-      cluster: { network, processes },
-    } = this
+    const { cluster } = this
     cluster.closeClients()
-    network.heal()
-    shapeTwoCities(network)
-    for (const node of processes.dead) processes.launch(node)
+    cluster.network.heal()
+    shapeTwoCities(cluster.network)
     await cluster.settle()
-    await this.#caughtUp()
-  }
-
-  #caughtUp(): Promise<void> {
-    return waitCaughtUp(this.cluster.processes, this.cluster.admin, patienceMs)
+    await waitCaughtUp(cluster.processes, cluster.admin, patienceMs)
   }
 
   /** Rejects after Ctrl-C. */
@@ -126,44 +116,4 @@ export class Trial {
     await client.warmUp()
     return client
   }
-
-  regionOf(engineKey: Uint8Array): Promise<RegionId> {
-    return waitFor(
-      'the region of a key',
-      patienceMs,
-      async () => (await this.cluster.pd.getRegion(engineKey))?.region.regionId,
-    )
-  }
-
-  async regionLeader(regionId: RegionId): Promise<Leadership> {
-    return leadershipOf(
-      await Promise.all(
-        threeZones.map(async zone => {
-          const [peer] = await peersOn(this.cluster.admin, this.cluster.store(zone), regionId)
-          return { zone, term: peer?.term ?? 0, isLeader: peer?.role === 'leader' }
-        }),
-      ),
-    )
-  }
-
-  async pdLeader(): Promise<Leadership> {
-    return leadershipOf(
-      await Promise.all(
-        threeZones
-          .filter(zone => isAlive(this.cluster.member(zone)))
-          .map(async zone => {
-            // A member that is starting does not listen yet.
-            const page = await metricsOf(this.cluster.member(zone)).catch(() => undefined)
-            return { zone, term: page?.('pd_raft_term') || 0, isLeader: page?.('pd_is_leader') === 1 }
-          }),
-      ),
-    )
-  }
-}
-
-function leadershipOf(
-  nodes: readonly { readonly zone: Zone; readonly term: number; readonly isLeader: boolean }[],
-): Leadership {
-  const term = Math.max(...nodes.map(node => node.term))
-  return { zone: nodes.find(node => node.isLeader && node.term === term)?.zone, term }
 }

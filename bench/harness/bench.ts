@@ -20,8 +20,6 @@ export interface Bench extends Owner {
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal
   readonly print: (text: string) => void
-  /** All that has been printed. */
-  readonly lines: readonly string[]
   /** Where the run departed from its method. The report lists them. */
   readonly caveats: Set<string>
   /** The first call measures the disk, before the first folder is created. */
@@ -31,14 +29,9 @@ export interface Bench extends Owner {
 export type Invocation = Pick<Bench, 'options' | 'isGiven' | 'command' | 'signal' | 'print'>
 
 export function runBench<T>(invocation: Invocation, scenario: (bench: Bench) => Promise<T>): Promise<T> {
-  const lines: string[] = []
   let facts: Machine | undefined
   const machine = (): Machine => (facts ??= machineFacts(resolve(invocation.options.dir)))
-  const print = (text: string): void => {
-    lines.push(...text.split('\n'))
-    invocation.print(text)
-  }
-  return withOwner(owner => scenario({ ...invocation, ...owner, print, lines, machine, caveats: new Set() }))
+  return withOwner(owner => scenario({ ...invocation, ...owner, machine, caveats: new Set() }))
 }
 
 /** What `work` starts ends with it, and not with the whole run. */

@@ -2,7 +2,7 @@ import { stampOf, type Workload } from '../workloads/workloads.js'
 import { inOrderOf, settingsOf, warmUpFactor, type Bench } from './bench.js'
 import { BenchError, sumOf } from './figures.js'
 import { cpuSeconds, mainThreadCpuSeconds } from './processes.js'
-import { Progress } from './progress.js'
+import { say, sayIfSilent } from './progress.js'
 import type { Measurement } from './report.js'
 import { fixed } from './section.js'
 import type { Cell, Driver, RunSettings, System } from './subject.js'
@@ -20,8 +20,6 @@ export interface Plan {
   readonly beforeRun?: (system: System) => Promise<void>
   /** How many rounds a system runs before the next one has its turn. Default 1. */
   readonly roundsPerTurn?: number
-  /** Which clients; their names begin so. Empty: all. */
-  readonly clients: readonly string[]
 }
 
 export interface WarmUpCount {
@@ -51,34 +49,24 @@ interface Turn {
 /** All runs of a plan, one system under load at a time, rounds interleaved. What was measured before an abort is kept. */
 export class Comparison {
   readonly measurements: Measurement[] = []
-  /** What was left out and what did not add up. */
+  /** The runs that failed or did not add up. */
   readonly notes = new Set<string>()
   /** The warm-ups that reached their time limit before their count. The measurements after them still count. */
   readonly shortWarmUps: string[] = []
-  readonly #progress: Progress
   #runs = 0
 
   constructor(
     readonly plan: Plan,
     readonly settings: RunSettings,
-  ) {
-    // The warm-ups by count have no share of the bar.
-    const runs = sumOf(plan.cells.map(cell => turnsOf(plan, cell).length))
-    this.#progress = new Progress(runs * (plan.rounds * plan.seconds + plan.warmUpSeconds))
-  }
+  ) {}
 
   async run(): Promise<this> {
-    await this.#runCells().finally(() => this.#progress.close())
-    return this
-  }
-
-  async #runCells(): Promise<void> {
     const warmedUp = new Set<Workload>()
     for (const cell of this.plan.cells) {
-      if (this.settings.signal.aborted) return
+      if (this.settings.signal.aborted) break
       if (!warmedUp.has(cell.work)) await this.#warmUpByCount(cell.work)
       warmedUp.add(cell.work)
-      const turns = turnsOf(this.plan, cell, text => this.notes.add(text))
+      const turns = turnsOf(this.plan, cell)
       // In slices: V8 discards optimized code when a process has been idle for about 20 s, which would undo the first system's warm-up.
       for (let left = this.plan.warmUpSeconds; left > 0; left -= warmUpSliceSecondsMax) {
         for (const turn of turns) await this.#one(cell, turn, 0, Math.min(left, warmUpSliceSecondsMax))
@@ -91,6 +79,7 @@ export class Comparison {
         }
       }
     }
+    return this
   }
 
   /**
@@ -117,7 +106,7 @@ export class Comparison {
     while (least() < wanted && leftSeconds > 0) {
       const before = least()
       for (const turn of turns) {
-        const operations = await this.#one(cell, turn, 0, seconds, 0)
+        const operations = await this.#one(cell, turn, 0, seconds)
         done.set(turn.system, done.get(turn.system)! + operations)
       }
       // The run was interrupted, or a system fails, which its rounds report.
@@ -136,19 +125,17 @@ export class Comparison {
 
   /**
    * @param round  0 warms up and is not kept
-   * @param plannedSeconds  the run's share of the progress bar
    * @returns the operations that succeeded
    */
-  async #one(cell: Cell, turn: Turn, round: number, seconds: number, plannedSeconds = seconds): Promise<number> {
+  async #one(cell: Cell, turn: Turn, round: number, seconds: number): Promise<number> {
     const { system, driver } = turn
     const { signal } = this.settings
     if (signal.aborted || seconds === 0) return 0
     const label = `${cell.work.name} ×${cell.inFlight}  ${system.name}, ${driver.client}`
-    this.#progress.begin(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`, plannedSeconds)
+    sayIfSilent(`${label}  ${round === 0 ? 'warm-up' : `round ${round}/${this.plan.rounds}`}`)
     const settings = { ...this.settings, seconds, stamp: stampOf(++this.#runs), seed: this.settings.seed + this.#runs }
     try {
       if (round > 0) await this.plan.beforeRun?.(system)
-      const usage = system.watch?.()
       await system.prepare?.(cell, settings)
       await driver.prepare?.(cell, settings)
       const pids = system.serverPids()
@@ -165,18 +152,8 @@ export class Comparison {
       const wrong = signal.aborted ? undefined : await system.audit?.(cell, settings, figures)
       if (wrong !== undefined) throw new BenchError(wrong)
       if (round > 0 && !signal.aborted) {
-        const { client, sharing } = driver
-        this.measurements.push({
-          ...figures,
-          system: system.name,
-          client,
-          sharing,
-          ...cell,
-          work: cell.work.name,
-          round,
-          ...costs,
-          ...usage?.(),
-        })
+        const names = { system: system.name, client: driver.client, work: cell.work.name }
+        this.measurements.push({ ...figures, ...names, inFlight: cell.inFlight, round, ...costs, ...system.usage?.() })
       }
       return figures.operations
     } catch (error) {
@@ -184,8 +161,6 @@ export class Comparison {
       if (!(error instanceof BenchError)) throw error
       this.notes.add(`${label}: ${error.message}`)
       return 0
-    } finally {
-      this.#progress.end(plannedSeconds)
     }
   }
 }
@@ -195,38 +170,21 @@ export async function compare(
   bench: Bench,
   plan: Omit<Plan, 'rounds' | 'seconds' | 'warmUpSeconds'>,
 ): Promise<Comparison> {
-  const { rounds, seconds, warmUp } = bench.options
-  for (const system of plan.systems) await preload(system, settingsOf(bench))
+  const { rounds, seconds, warmUp, records } = bench.options
+  for (const system of plan.systems) {
+    if (system.preload === undefined) continue
+    say(`${system.name}: writing ${fixed(records)} records`)
+    await system.preload(settingsOf(bench))
+  }
   const comparison = await new Comparison({ ...plan, rounds, seconds, warmUpSeconds: warmUp }, settingsOf(bench)).run()
   for (const text of comparison.shortWarmUps) bench.caveats.add(text)
   return comparison
 }
 
-async function preload(system: System, settings: RunSettings): Promise<void> {
-  if (system.preload === undefined) return
-  const bar = new Progress(settings.records)
-  let before = 0
-  const onProgress = (done: number): void => {
-    bar.end(done - before)
-    bar.begin(`${system.name}: writing ${fixed(settings.records)} records`, 0)
-    before = done
-  }
-  onProgress(0)
-  await system.preload(settings, onProgress).finally(() => bar.close())
-}
-
 /** Clients of one system do not follow each other while the other has some left. */
-function turnsOf(plan: Plan, cell: Cell, note?: (text: string) => void): Turn[] {
-  const wanted = (driver: Driver): boolean =>
-    plan.clients.length === 0 ? driver.sharing !== 'go' : plan.clients.some(name => driver.client.includes(name))
+function turnsOf(plan: Plan, cell: Cell): Turn[] {
   const lists = plan.systems.map(system =>
-    system.drivers.flatMap(driver => {
-      if (!wanted(driver)) return []
-      const reason = driver.skips(cell)
-      if (reason !== undefined && reason !== '')
-        note?.(`${cell.work.name}: ${system.name}, ${driver.client}: ${reason}`)
-      return reason === undefined ? [{ system, driver }] : []
-    }),
+    system.drivers.filter(driver => driver.runs?.(cell) ?? true).map(driver => ({ system, driver })),
   )
   const longest = Math.max(0, ...lists.map(list => list.length))
   return Array.from({ length: longest }, (_, at) => lists.flatMap(list => list[at] ?? [])).flat()

@@ -12,7 +12,7 @@ export class JsonOutput {
 
   /** @param failure  why the run did not end normally */
   print(failure: string | undefined): void {
-    const figures = existsSync(this.file) ? (JSON.parse(readFileSync(this.file, 'utf8')) as object) : { report: [] }
+    const figures = existsSync(this.file) ? (JSON.parse(readFileSync(this.file, 'utf8')) as object) : {}
     const error = failure === undefined ? undefined : { code: 'BenchFailed', message: failure }
     process.stdout.write(`${JSON.stringify({ ...figures, error })}\n`)
   }

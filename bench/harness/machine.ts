@@ -1,10 +1,20 @@
 import { execFileSync } from 'node:child_process'
-import { closeSync, fdatasyncSync, mkdirSync, openSync, readdirSync, rmSync, statfsSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  fdatasyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  writeSync,
+} from 'node:fs'
 import { availableParallelism, cpus, release, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { isCheckout, manifest, packageRoot } from '#package'
 import { socketLibraryStatus, type SocketLibraryStatus } from '../../src/transport/sockets/server-library.js'
-import { BenchError, median } from './figures.js'
+import { BenchError, median, sumOf } from './figures.js'
 
 /** What figures depend on and a reader cannot guess. */
 export interface Machine {
@@ -91,4 +101,11 @@ function probeSync(folder: string): number {
     closeSync(file)
     rmSync(path)
   }
+}
+
+/** Cumulative ticks of all cores: those in which a core had nothing to run, and all. */
+export function machineTicks(): { readonly idle: number; readonly all: number } {
+  // These are user, nice, system, idle, iowait, irq, softirq and steal.
+  const ticks = readFileSync('/proc/stat', 'latin1').split(/\s+/, 9).slice(1).map(Number)
+  return { idle: ticks[3]! + ticks[4]!, all: sumOf(ticks) }
 }

@@ -7,7 +7,6 @@ import { stampBytes } from '../workloads/workloads.js'
 
 export interface BenchOptions {
   readonly inFlight: readonly number[]
-  readonly rate: number
   readonly seconds: number
   /** In seconds. */
   readonly warmUp: number
@@ -25,21 +24,16 @@ export interface BenchOptions {
   readonly scanRows: number
   readonly seed: number
   readonly regions: number
-  /** `shape full` and `shape miniature` keep their load in `dir`, and reuse it. */
-  readonly keep?: true
   /** The rows of `--vs tikv` run only at their highest concurrency, in shorter rounds. */
   readonly short?: true
   readonly randomOrder?: true
   readonly openLoop?: true
   readonly deadlines?: true
-  /** How many rows of the open loop run at once. */
   /** Share of a core. */
   readonly storeCpu?: number
-  readonly capWith?: 'cgroup' | 'signals' | 'none'
-  readonly client: readonly string[]
+  readonly capWith?: 'cgroup' | 'signals'
+  readonly client?: 'typescript' | 'go'
   readonly pd?: readonly string[]
-  /** TiKV's API version, for client-go on the cluster at `pd`. */
-  readonly api: number
   readonly keyspace: number
   /** `key=value` for the stores of the own cluster. */
   readonly set?: readonly string[]
@@ -50,16 +44,11 @@ export interface BenchOptions {
   readonly tikvDir?: string
   /** Of TPC-C. */
   readonly warehouses: number
-  /** The duration of the soak. */
+  /** Of the soak, or of the overwrites of `sustained` and the `-large` rows. */
   readonly minutes: number
-  /** The file for the charts. */
-  readonly svg?: string
-  /** For `scale-out`: simulate these sizes, on this many nodes, with the charges in this `--json` file. */
+  /** For `scale-out`: simulate these sizes, with the charges in this `--json` file. */
   readonly stores?: readonly number[]
-  readonly nodes?: number
   readonly charges?: string
-  /** The `--json` file of a scale-out run, for the charts. */
-  readonly scaleOut?: string
   /** `tikv`, `postgres`, `tls`, `snapshot`, or the folder of another checkout. */
   readonly vs?: string
   /** For `targets`: also run a cluster with mutual TLS. */
@@ -120,7 +109,6 @@ function listOf<T>(one: (text: string) => T): (text: string) => readonly T[] {
 
 export const parse = {
   inFlight: listOf(whole(1, optionLimits.inFlightMax)),
-  rate: positive(10_000_000),
   seconds: positive(3_600),
   warmUp: (text: string): number => (text === '0' ? 0 : positive(600)(text)),
   warmUpOps: whole(0, 100_000_000),
@@ -138,9 +126,7 @@ export const parse = {
   micros: whole(1, 1_000_000),
   regions: whole(1, 1_000_000),
   stores: listOf(whole(3, 192)),
-  nodes: whole(3, 192),
   storeCpu: positive(1),
-  api: whole(1, 2),
   keyspace: whole(0, keyspaceMax),
   vs: (text: string): string => {
     if (['tikv', 'postgres', 'tls', 'snapshot'].includes(text)) return text
@@ -150,15 +136,6 @@ export const parse = {
       'Expected tikv, postgres, tls, snapshot, or the folder of another checkout, built with npm run bootstrap',
     )
   },
-  client: listOf(text => {
-    const known: Readonly<Record<string, string>> = {
-      typescript: 'TypeScript',
-      go: 'Go',
-    }
-    const name = known[text.toLowerCase()]
-    if (name === undefined) throw new InvalidArgumentError('Expected typescript or go')
-    return name
-  }),
   address: listOf(text => {
     if (!/^[^\s:/]+:\d{1,5}$/.test(text)) throw new InvalidArgumentError('Expected the host:port of a PD member')
     return text

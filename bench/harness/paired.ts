@@ -10,11 +10,10 @@ export interface Ratio {
   readonly high: number
 }
 
-/** One workload, concurrency and client, round by round against the same of another version. */
+/** One workload at one concurrency, round by round against another system. */
 export interface Paired {
   readonly work: string
   readonly inFlight: number
-  readonly client: string
   readonly rounds: number
   readonly rate: Ratio
   readonly p99: Ratio
@@ -30,37 +29,31 @@ export type Pair = readonly [own: Measurement, other: Measurement]
 export const pairsOf = (own: readonly Measurement[], others: readonly Measurement[]): Pair[] =>
   own.flatMap(one => others.filter(other => other.round === one.round).map(other => [one, other] as const))
 
-export const ratioIn = (pairs: readonly Pair[], figure: (one: Measurement) => number | undefined): Ratio =>
+const ratioIn = (pairs: readonly Pair[], figure: (one: Measurement) => number | undefined): Ratio =>
   ratioOf(pairs.map(([one, other]) => (figure(one) ?? NaN) / (figure(other) ?? NaN)))
 
 /** The medians of both sides, and the median of the rounds' ratios. */
-export function comparedIn(
-  pairs: readonly Pair[],
-  name: 'perSecond' | 'p99' | 'serverCpuUs' | 'loopCpuUs' | 'serverMib' | 'peakMib',
-) {
+export interface Compared {
+  readonly karst: number
+  readonly other: number
+  readonly ratio: Ratio
+}
+
+export function comparedIn(pairs: readonly Pair[], name: 'perSecond' | 'p99' | 'serverCpuUs' | 'serverMib'): Compared {
   const of = (side: 0 | 1): number => median(pairs.map(pair => pair[side][name] ?? NaN))
   return { karst: of(0), other: of(1), ratio: ratioIn(pairs, one => one[name]) }
 }
 
 export function pairRounds(measurements: readonly Measurement[], now: string, before: string): Paired[] {
-  const nameOf = (one: Measurement): string => [one.work, one.inFlight, one.client].join('|')
-  return [...new Set(measurements.map(nameOf))].flatMap(name => {
-    const runsOf = (system: string): Measurement[] =>
-      measurements.filter(one => nameOf(one) === name && one.system === system)
+  return [...Map.groupBy(measurements, one => `${one.work} ${one.inFlight}`).values()].flatMap(runs => {
+    const runsOf = (system: string): Measurement[] => runs.filter(one => one.system === system)
     const pairs = pairsOf(runsOf(now), runsOf(before))
     if (pairs[0] === undefined) return []
-    const { work, inFlight, client } = pairs[0][0]
+    const { work, inFlight } = pairs[0][0]
     const rate = ratioIn(pairs, one => one.perSecond)
     const p99 = ratioIn(pairs, one => one.p99)
-    return {
-      work,
-      inFlight,
-      client,
-      rounds: pairs.length,
-      rate,
-      p99,
-      cpu: ratioIn(pairs, one => one.serverCpuUs + one.clientCpuUs),
-    }
+    const cpu = ratioIn(pairs, one => one.serverCpuUs + one.clientCpuUs)
+    return { work, inFlight, rounds: pairs.length, rate, p99, cpu }
   })
 }
 
@@ -83,10 +76,9 @@ export const ratioText = (ratio: Ratio | undefined, digits = 2): string =>
 
 export const pairedTable = (pairs: readonly Paired[]): Table =>
   tableOf(
-    pairs.map(({ work, inFlight, client, rounds, rate, p99, cpu }) => ({
+    pairs.map(({ work, inFlight, rounds, rate, p99, cpu }) => ({
       work,
       'in flight': String(inFlight),
-      client,
       rounds,
       'rate × (95%)': ratioText(rate, 3),
       'p99 × (95%)': ratioText(p99),

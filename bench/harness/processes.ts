@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process'
-import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { textOf } from '../../src/runtime/process/cgroups.js'
 import { BenchError, latencyFigures, sumOf, type LoadFigures } from './figures.js'
 
 const running = new Set<ChildProcess>()
@@ -84,10 +85,27 @@ function cpuSecondsIn(path: string): number {
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond
 }
 
+const schedstatMs = (path: string): number => (parseInt(textOf(path)) || 0) / 1e6
+export const eventLoopCpuMs = (pid: number): number => schedstatMs(`/proc/${pid}/schedstat`)
+
+/** The CPU time of a process's living threads, which is more precise than /proc/PID/stat. 0 if the process has exited. */
+export function processCpuMs(pid: number): number {
+  const threads = existsSync(`/proc/${pid}`) ? readdirSync(`/proc/${pid}/task`) : []
+  return sumOf(threads.map(thread => schedstatMs(`/proc/${pid}/task/${thread}/schedstat`)))
+}
+
 /** @param of  now, or the most so far */
 export function residentBytes(pid: number, of: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
   const match = new RegExp(`${of}:\\s+(\\d+) kB`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
   return match ? Number(match[1]) * 1024 : 0
+}
+
+export function residentMib(pid: number): number {
+  try {
+    return residentBytes(pid) / 2 ** 20
+  } catch {
+    throw new BenchError(`process ${pid} has exited`)
+  }
 }
 
 export const pause = (ms: number): Promise<void> => new Promise(resolve => setTimeout(resolve, ms))

@@ -28,14 +28,15 @@ export const forkProgram = (
   options: ForkOptions = {},
 ): ChildProcess => own(bench, fork(script, args, options))
 
-/** @throws BenchError if the program exits first */
-export function nextMessage<Message>(child: ChildProcess, what: string): Promise<Message> {
+/** Sends a message to a forked program. @returns its next message @throws BenchError if it exits first */
+export function request<Message>(child: ChildProcess, message: object): Promise<Message> {
   return new Promise((resolve, reject) => {
-    const onExit = (): void => reject(new BenchError(`${what} exited with ${child.exitCode ?? child.signalCode}`))
+    const onExit = (): void => reject(new BenchError(`a client exited with ${child.exitCode ?? child.signalCode}`))
     if (!child.connected) return onExit()
-    child.once('exit', onExit).once('message', message => {
+    child.send(message)
+    child.once('exit', onExit).once('message', response => {
       child.off('exit', onExit)
-      resolve(message as Message)
+      resolve(response as Message)
     })
   })
 }
@@ -47,8 +48,8 @@ export class LineProgram {
   readonly #closed: Promise<unknown>
   #log = ''
 
-  constructor(bench: Bench, program: string, args: readonly string[]) {
-    this.child = own(bench, spawn(program, args))
+  constructor(bench: Bench, program: string, args: readonly string[], env = process.env) {
+    this.child = own(bench, spawn(program, args, { env }))
     this.#closed = once(this.child, 'close')
     this.child.stderr.setEncoding('utf8').on('data', (text: string) => {
       this.#log = (this.#log + text).slice(-2_000)

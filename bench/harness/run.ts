@@ -1,8 +1,10 @@
 import { availableParallelism } from 'node:os'
-import { buildGoLoader } from '../systems/go-load.js'
-import { GrpcSystem } from '../systems/grpc-system.js'
+import { buildGoProgram } from '../systems/go-load.js'
 import { unsplit } from '../systems/karst-cluster.js'
 import { KarstSystem, type SystemPlan } from '../systems/karst-system.js'
+import { spreadLeaders } from '../tikv/leaders.js'
+import { startServers } from '../tikv/servers.js'
+import { goSide } from '../tikv/sides.js'
 import {
   families,
   findWorkload,
@@ -15,22 +17,17 @@ import {
 import type { Bench } from './bench.js'
 import { compare, warmUpCountOf } from './comparison.js'
 import { pairedTable, pairRounds, type Paired } from './paired.js'
-import { remarks, summarize, summaryTable } from './report.js'
+import { failedRuns, remarks, summarize, summaryTable } from './report.js'
 import { printSection } from './section.js'
 import type { System } from './subject.js'
 
-/** In flight at most in an open loop. */
-const openLoopInFlight = 1_024
-
 async function startSystems(bench: Bench, works: readonly Workload[]): Promise<System[]> {
-  const { vs, pd, regions, client, pdMembers: members = 1 } = bench.options
-  const hasGrpc = client.includes('Go')
-  if (hasGrpc) await buildGoLoader(bench.signal)
-  const common = { hasGrpc, regions, members, settings: works.some(isTxn) ? [] : [unsplit] }
+  const { vs, pd, pdMembers: members = 1 } = bench.options
+  const common = { members, settings: works.some(isTxn) ? [] : [unsplit] }
   const start = (name: string, plan: SystemPlan = {}): Promise<KarstSystem> =>
     KarstSystem.start(bench, { ...common, ...plan, name, settings: [...common.settings, ...(plan.settings ?? [])] })
-  if (vs === 'snapshot') return await (await start('karst', { isolation: 'serializable', pd })).withSnapshotClient()
-  const own = pd !== undefined && hasGrpc ? GrpcSystem.at(bench, 'karst', regions) : await start('karst', { pd })
+  if (vs === 'snapshot') return (await start('karst', { isolation: 'serializable', pd })).withSnapshotClient()
+  const own = await start('karst', { pd })
   if (vs === undefined) return [own]
   // TLS always uses `ws`, so plaintext `ws` runs too. That separates the cost of TLS from the cost of the library.
   return [own, await start('ws', { settings: ['server.sockets=ws'] }), await start('tls', { hasTls: true })]
@@ -47,34 +44,34 @@ export async function runWorkloads(bench: Bench, names: readonly string[]): Prom
 /** `karst bench targets`. @param names  of workloads, after `go-` */
 export async function runTargets(bench: Bench, names: readonly string[]): Promise<void> {
   const { regions, withTls } = bench.options
-  await buildGoLoader(bench.signal)
-  const systems = [await GrpcSystem.start(bench, { name: 'karst' }, regions)]
-  if (withTls) systems.push(await GrpcSystem.start(bench, { name: 'tls', hasTls: true }, regions))
+  await buildGoProgram('load', bench.signal)
+  const systems: System[] = []
+  for (const hasTls of withTls ? [false, true] : [false]) {
+    const { cluster, tls } = await startServers(bench, 'karst', { hasTls, isSpread: false, cacheMib: undefined })
+    await spreadLeaders(cluster.pd[0]!, bench.signal, tls)
+    systems.push(goSide(hasTls ? 'tls' : 'karst', cluster, regions, tls))
+  }
   const works = names.map(name => findWorkload(name.slice('go-'.length))!)
   await measure(bench, works, systems)
 }
 
 async function measure(bench: Bench, works: readonly Workload[], systems: readonly System[]): Promise<void> {
   const { options } = bench
-  const { rate } = options
-  const inFlights = rate > 0 ? [openLoopInFlight] : options.inFlight
-  // A running cluster is warm already, and an open loop's rate may be too low for a count.
-  const isCounted = options.pd === undefined && rate === 0
   const { measurements, notes } = await compare(bench, {
-    cells: works.flatMap(work => inFlights.map(inFlight => ({ work, inFlight, rate }))),
+    cells: works.flatMap(work => options.inFlight.map(inFlight => ({ work, inFlight }))),
     systems,
-    warmUpCount: work => warmUpCountOf(bench, isCounted ? warmUpOperationsOf(work, options) : 0),
-    clients: options.client,
+    // A running cluster is warm already.
+    warmUpCount: work => warmUpCountOf(bench, options.pd === undefined ? warmUpOperationsOf(work, options) : 0),
   })
   const hasTls = systems.at(-1)!.name === 'tls'
-  const summary = summarize(measurements, systems[hasTls ? systems.length - 2 : 1]?.name)
+  const summary = summarize(measurements)
   const withTls = (other: string): Paired[] =>
     pairRounds(measurements, 'tls', other).map(pair => ({ ...pair, work: `${pair.work}, tls/${other}` }))
   const pairs = hasTls ? ['ws', 'karst'].flatMap(withTls) : pairRounds(measurements, 'karst', 'snapshot')
   printSection(bench, {
     ...summaryTable(summary),
     more: [pairedTable(pairs)],
-    notes: [...notes, ...remarks(summary, availableParallelism())],
+    notes: [...notes, ...remarks(summary, availableParallelism()), ...failedRuns(measurements)],
     figures: { summary, pairs, measurements },
   })
 }

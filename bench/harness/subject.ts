@@ -5,8 +5,6 @@ import type { Workload, WorkloadSettings } from '../workloads/workloads.js'
 export interface Cell {
   readonly work: Workload
   readonly inFlight: number
-  /** 0: closed loop. */
-  readonly rate: number
 }
 
 export interface RunSettings extends WorkloadSettings {
@@ -17,16 +15,11 @@ export interface RunSettings extends WorkloadSettings {
   readonly signal: AbortSignal
 }
 
-/** Of connections. `go`: as the Go clients do it, which run only when they are named. */
-export type Sharing = 'shared' | 'separate' | 'go'
-
-/** One way to load a system. Rows of the same way of sharing are compared. */
+/** One way to load a system. */
 export interface Driver {
-  /** `1 process, TypeScript` */
   readonly client: string
-  readonly sharing: Sharing
-  /** undefined: it can run this cell; '' : it cannot, and that is no news; else the reason. */
-  skips(cell: Cell): string | undefined
+  /** Whether the cell is for this driver. Default: all are. */
+  runs?(cell: Cell): boolean
   /** Before each run, and not counted. */
   prepare?(cell: Cell, settings: RunSettings): Promise<void>
   run(cell: Cell, settings: RunSettings): Promise<LoadFigures>
@@ -34,9 +27,8 @@ export interface Driver {
 
 /** The memory and disk of a system's servers, for one run. Each figure is a sum over them. */
 export interface Usage {
-  /** Resident memory after the run, and at most during it. */
+  /** Resident memory after the run. */
   readonly serverMib: number
-  readonly peakMib: number
   /** All files of the stores. */
   readonly diskMib: number
   /** Their table files alone, and the share of those in the page cache. */
@@ -53,10 +45,10 @@ export interface System {
   serverPids(): readonly number[]
   /** Its servers compile no code while they run, so it takes no part in a warm-up by count. */
   readonly isPrecompiled?: boolean
-  /** Called before each run. @returns what to call after it */
-  watch?(): () => Usage
+  /** Called after each round. */
+  usage?(): Usage
   /** Writes all records once. */
-  preload?(settings: RunSettings, onProgress: (done: number) => void): Promise<void>
+  preload?(settings: RunSettings): Promise<void>
   /** Before a cell is run, and not counted: what it needs beyond that. */
   prepare?(cell: Cell, settings: RunSettings): Promise<void>
   /** @returns what is wrong when the puts that a run claims are not to be found */

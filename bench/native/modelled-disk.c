@@ -2,7 +2,6 @@
  * A disk with a fixed latency and no limit on concurrent reads, behind a page cache that starts empty. Preload it. It applies to reads
  * of files whose name ends in .sst. bench/harness/modelled-disk.ts compiles and controls it.
  *
- *   KARST_DISK_MICROS=n       the latency of a read
  *   KARST_DISK_KEEP_MICROS=n  the page cache drops a page so long after it has arrived; default: never
  *   KARST_DISK_STATE=file     `struct state`, through which a program controls the disk and reads its counters
  *   KARST_DISK_FAULT=flaky    no model: a third of the reads with RWF_NOWAIT fail, in the ways in which kernels let them fail
@@ -59,7 +58,6 @@ __attribute__((constructor)) static void set_up(void) {
   is_refusing = fault != NULL && strcmp(fault, "refusing") == 0;
   is_real = fault != NULL && strcmp(fault, "real") == 0;
   keep_micros = number("KARST_DISK_KEEP_MICROS");
-  own_state.micros = number("KARST_DISK_MICROS");
   if (path == NULL) return;
   int fd = open(path, O_RDWR | O_CLOEXEC);
   state = mmap(NULL, sizeof *state, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);

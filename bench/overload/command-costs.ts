@@ -4,7 +4,7 @@ import { connect } from 'node:http2'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
 import { engineKeyOf, wireKeyOfText } from '../../src/rawkv/codec.js'
 import { median, sumOf } from '../harness/figures.js'
-import { eventLoopCpuMs } from '../scale-out/cpu-caps.js'
+import { eventLoopCpuMs } from '../harness/processes.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
 
 /** How long a slowed store sleeps when it reads a command, and again when it runs one. */

@@ -1,6 +1,6 @@
 /** The load programs of one row, and the steps of a round. */
 import type { Bench } from '../harness/bench.js'
-import { machineTicks } from '../scale-out/cpu-caps.js'
+import { machineTicks } from '../harness/machine.js'
 import { Loader } from './loader.js'
 import { factors, rateOf, type Round } from './measures.js'
 import type { OverloadRow } from './rows.js'

@@ -14,7 +14,7 @@ import { startCappedKarst, startCappedTikv, startSleepingKarst } from './stores.
 export async function runOverload(bench: Bench, names: readonly string[]): Promise<void> {
   const { signal, options } = bench
   const { rounds, seconds, client, vs } = options
-  const goProgram = client.includes('TypeScript') ? undefined : await buildGoProgram('overload', signal)
+  const goProgram = client === 'typescript' ? undefined : await buildGoProgram('overload', signal)
   const systems = {
     karst: goProgram === undefined ? startCappedKarst : startSleepingKarst,
     ...(vs === 'tikv' && { TiKV: startCappedTikv }),

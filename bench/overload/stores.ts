@@ -7,7 +7,6 @@ import { toHex } from '../../src/common/encoding/bytes.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import { newFolder, type Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { openCpuCaps, pinToCores } from '../scale-out/cpu-caps.js'
 import { KarstCluster, patientElections, unsplit, type ClusterPlan } from '../systems/karst-cluster.js'
 import { callPd } from '../systems/pd-http.js'
 import { TikvCluster, tikvSettings, usualCacheMib } from '../systems/tikv-cluster.js'
@@ -15,6 +14,7 @@ import { spreadLeaders } from '../tikv/leaders.js'
 import { settingsText } from '../tikv/servers.js'
 import { keyOf } from '../workloads/workloads.js'
 import { commandCosts, sleepsOf } from './command-costs.js'
+import { openCpuCaps, pinToCores } from './cpu-caps.js'
 import { sleepingShare, type OverloadRow } from './rows.js'
 
 export interface Stores {
@@ -90,7 +90,7 @@ export async function startCappedKarst(bench: Bench, row: OverloadRow): Promise<
   const { pd, storePids } = await startKarst(bench, row)
   const slow: Stores['slow'] = factor => caps.set(storePids, factor && factor * share, true)
   bench.teardown(() => slow(undefined))
-  pinToCores(storePids, 0)
+  pinToCores(storePids)
   const method = karstMethod(bench, `event loops are capped at ${share} of a core (${caps.method})`)
   return { target: { address: pd[0]! }, method, slow }
 }
@@ -113,7 +113,7 @@ export async function startCappedTikv(bench: Bench, row: OverloadRow): Promise<S
   await callPd(address, 'schedulers/all', { delay: pausedSeconds })
   const slow: Stores['slow'] = factor => caps.set(pids, factor && factor * row.cap)
   bench.teardown(() => slow(undefined))
-  pinToCores(pids, 0)
+  pinToCores(pids)
   const settings = settingsText(tikvSettings(usualCacheMib))
   const method = `all threads are capped at ${row.cap} of a core (${caps.method}); changed settings: ${settings}`
   return { target: { address, isV1: true }, method, slow }

@@ -1,26 +1,26 @@
 /**
- * npm run bench -- postgres [--rows 100000,1000000] [--pg-bin FOLDER]
+ * npm run bench -- postgres [--rows 100000,1000000]
  *
  * Moves a table with three indexes from PostgreSQL into karst and back, fails unless it is equal, and times both systems. It starts a
  * PostgreSQL with its default settings and a karst with one store, on loopback and in temporary folders.
  */
 import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'
-import { chmodSync, readdirSync, writeFileSync } from 'node:fs'
-import { createServer, type AddressInfo } from 'node:net'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { programPath } from '#package'
 import { connect, openTable } from '../../src/client/connect/client-exports.js'
 import { folder, serve, withOwner, type Owner } from '../harness/cli-service.js'
+import { msOf } from '../harness/processes.js'
+import { findPostgres, startPostgres } from '../systems/postgres.js'
 
 const { values } = parseArgs({
-  options: { rows: { type: 'string', default: '100000,1000000' }, 'pg-bin': { type: 'string' } },
+  options: { rows: { type: 'string', default: '100000,1000000' } },
 })
 const sizes = values.rows.split(',').map(Number)
 if (!sizes.every(rows => Number.isInteger(rows) && rows >= 100)) throw new Error('--rows takes numbers from 100 on')
-const debianFolder = '/usr/lib/postgresql'
-const pgBin = values['pg-bin'] ?? join(debianFolder, String(Math.max(...readdirSync(debianFolder).map(Number))), 'bin')
+const pgBin = findPostgres()
 
 /** Each operation runs this often for the warm-up, and as often again for its mean, one at a time. */
 const repeats = 1_000
@@ -60,35 +60,6 @@ const createSql = (rows: number): string => String.raw`
     CASE WHEN n % 4 > 0 THEN jsonb_build_object('n', n, 'tags', ARRAY['a', NULL]) END
   FROM generate_series(1, ${rows}) n`
 
-const run = async (program: string, args: readonly string[], cwd: string): Promise<string> =>
-  (await promisify(execFile)(program, args, { cwd })).stdout
-
-async function millisecondsOf(work: () => Promise<unknown>): Promise<number> {
-  const startMs = performance.now()
-  await work()
-  return performance.now() - startMs
-}
-
-/** @returns the flags with which its clients connect */
-async function startPostgres(owner: Owner): Promise<string[]> {
-  const home = folder(owner)
-  chmodSync(home, 0o1777)
-  // PostgreSQL refuses to run as root.
-  const asOwner = (name: string, ...args: string[]): Promise<string> =>
-    process.getuid?.() === 0
-      ? run('runuser', ['-u', 'postgres', '--', join(pgBin, name), ...args], home)
-      : run(join(pgBin, name), args, home)
-  const probe = createServer()
-  await new Promise<void>(resolve => probe.listen(0, '127.0.0.1', resolve))
-  const { port } = probe.address() as AddressInfo
-  await new Promise(resolve => probe.close(resolve))
-  await asOwner('initdb', '--no-sync', '--auth=trust', '--username=postgres', '--encoding=UTF8', '--locale=C', 'data')
-  const settings = `-p ${port} -h 127.0.0.1 -k '' -c timezone=America/St_Johns`
-  await asOwner('pg_ctl', '-D', 'data', '-l', 'data/log', '-o', settings, 'start')
-  owner.teardown(() => asOwner('pg_ctl', '-D', 'data', '-m', 'immediate', 'stop'))
-  return ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres']
-}
-
 function report(what: string, karstMs: number, postgresMs: number): void {
   const cells = [what, karstMs.toFixed(2), postgresMs.toFixed(2), (postgresMs / karstMs).toFixed(3)]
   process.stdout.write(`| ${cells.join(' | ')} |\n`)
@@ -96,32 +67,30 @@ function report(what: string, karstMs: number, postgresMs: number): void {
 
 async function compare(owner: Owner, rows: number): Promise<void> {
   const cwd = folder(owner)
-  const pgFlags = await startPostgres(owner)
-  const sql = (command: string): Promise<string> => run(join(pgBin, 'psql'), [...pgFlags, '-XAtc', command], cwd)
+  const env = await startPostgres(owner, ['timezone=America/St_Johns'])
+  const run = async (program: string, args: readonly string[]): Promise<string> =>
+    (await promisify(execFile)(program, args, { cwd, env })).stdout
+  const sql = (command: string): Promise<string> => run(join(pgBin, 'psql'), ['-XAtc', command])
   const playground = serve(owner, ['playground', '--stores', '1', '--pd-port', '0', '--json'], {
     cwd,
     env: { ...process.env, HOME: cwd },
   })
   const [pd] = (await playground.line)['endpoints'] as [string]
   const table = (...args: string[]): Promise<string> =>
-    run(process.execPath, [programPath, 'table', ...args, '--pd', pd], cwd)
+    run(process.execPath, [programPath, 'table', ...args, '--pd', pd])
 
   await sql(createSql(rows))
   await sql(String.raw`\copy source TO 'in.csv' (FORMAT csv, HEADER)`)
   writeFileSync(join(cwd, 'orders.json'), JSON.stringify(definition))
-  const copyInMs = await millisecondsOf(() => sql(String.raw`\copy orders FROM 'in.csv' (FORMAT csv, HEADER)`))
+  const copyInMs = await msOf(() => sql(String.raw`\copy orders FROM 'in.csv' (FORMAT csv, HEADER)`))
   await sql('VACUUM ANALYZE')
   report(
     `import ${rows} rows`,
-    await millisecondsOf(() => table('import', 'orders', 'in.csv', '--create', 'orders.json')),
+    await msOf(() => table('import', 'orders', 'in.csv', '--create', 'orders.json')),
     copyInMs,
   )
-  const copyOutMs = await millisecondsOf(() => sql(String.raw`\copy orders TO 'postgres.csv' (FORMAT csv, HEADER)`))
-  report(
-    `export ${rows} rows`,
-    await millisecondsOf(() => table('export', 'orders', 'out.csv', '--no-escape')),
-    copyOutMs,
-  )
+  const copyOutMs = await msOf(() => sql(String.raw`\copy orders TO 'postgres.csv' (FORMAT csv, HEADER)`))
+  report(`export ${rows} rows`, await msOf(() => table('export', 'orders', 'out.csv', '--no-escape')), copyOutMs)
   await sql(String.raw`\copy copied FROM 'out.csv' (FORMAT csv, HEADER)`)
   const differing = await sql(
     'SELECT count(*) FROM ((TABLE source EXCEPT ALL TABLE copied) UNION ALL (TABLE copied EXCEPT ALL TABLE source)) d',
@@ -170,18 +139,14 @@ async function compare(owner: Owner, rows: number): Promise<void> {
   for (const [what, [statement, call]] of Object.entries(operations)) {
     writeFileSync(join(cwd, 'script'), `\\set id random(1, ${rows - 20})\n${statement}\n`)
     const pgbench = (): Promise<string> =>
-      run(
-        join(pgBin, 'pgbench'),
-        [...pgFlags, '-n', '-M', 'prepared', '-t', String(repeats), '-f', 'script', 'postgres'],
-        cwd,
-      )
+      run(join(pgBin, 'pgbench'), ['-n', '-M', 'prepared', '-t', String(repeats), '-f', 'script'])
     const repeated = async (): Promise<void> => {
       for (let done = 0; done < repeats; done++) await call()
     }
     await pgbench()
     const postgresMs = Number(/latency average = ([\d.]+)/.exec(await pgbench())![1])
     await repeated()
-    report(`${what}, among ${rows}`, (await millisecondsOf(repeated)) / repeats, postgresMs)
+    report(`${what}, among ${rows}`, (await msOf(repeated)) / repeats, postgresMs)
   }
 }
 

@@ -2,7 +2,7 @@ import { median } from '../harness/figures.js'
 import { ratioOf } from '../harness/paired.js'
 import type { Section } from '../harness/section.js'
 import { fewRegions, type SpreadPart } from './parts.js'
-import type { IdleCost, KeyMode, LoadCost, Reach, Work } from './spread-cluster.js'
+import type { LoadCost, Reach, Work } from './spread-cluster.js'
 
 export type Round = Readonly<Record<Reach, LoadCost>>
 
@@ -12,17 +12,11 @@ export interface LoadResult {
   readonly rounds: readonly Round[]
 }
 
-export interface IdleResult extends IdleCost {
-  readonly part: SpreadPart
-  readonly mode: KeyMode
-}
-
 export interface SpreadResults {
   readonly regions: number
   /** The stores' settings that differ from the defaults. */
   readonly settings: readonly string[]
   readonly loads: LoadResult[]
-  readonly idle: IdleResult[]
 }
 
 const heads = ['part', 'work', 'regions', 'ops/s', `÷ on ${fewRegions}`, '95%', 'Raft messages/op', 'server CPU µs/op']
@@ -52,14 +46,10 @@ export const failuresOf = ({ loads }: SpreadResults): string[] =>
     return count === 0 ? [] : `${part}, ${work}: ${count} operations failed, the first with ${costs[0]!.firstError}`
   })
 
-const idleNote = ({ part, mode, messagesPerRegionSecond, cpuPercent }: IdleResult): string =>
-  `${part}, idle ${mode} regions: ${messagesPerRegionSecond.toFixed(2)} Raft messages a second for each, ` +
-  `and ${cpuPercent.toFixed(1)}% of a core in all`
-
 export const spreadSection = (results: SpreadResults): Section => ({
   heads,
   rows: results.loads.flatMap(load => rowsOf(load, results.regions)),
-  notes: [...results.idle.map(idleNote), ...failuresOf(results), `changed settings: ${results.settings.join(', ')}`],
+  notes: [...failuresOf(results), `changed settings: ${results.settings.join(', ')}`],
   figures: results,
   isMet: failuresOf(results).length === 0,
 })

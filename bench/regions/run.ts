@@ -13,7 +13,7 @@ const works: Readonly<Record<KeyMode, readonly Work[]>> = { raw: ['get', 'put'],
 
 export async function runSpread(bench: Bench, parts: readonly SpreadPart[]): Promise<void> {
   const { regions, set = [] } = bench.options
-  const results: SpreadResults = { regions, settings: [unsplit, ...set], loads: [], idle: [] }
+  const results: SpreadResults = { regions, settings: [unsplit, ...set], loads: [] }
   try {
     for (const mode of ['raw', 'txn'] as const) {
       say(`creating ${regions} ${mode} regions`)
@@ -45,7 +45,6 @@ async function measurePart(spread: SpreadCluster, part: SpreadPart, results: Spr
     })
     results.loads.push({ part, work, rounds })
   }
-  results.idle.push({ part, mode, ...(await spread.measureIdle()) })
   // `status` fails if the log has failed or fallen behind, in which case the loads did not pay for it.
   if (part === 'backup') for (const action of ['status', 'stop']) await cluster.command(['backup', action])
 }

@@ -1,9 +1,9 @@
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import type { BenchOptions } from '../harness/options.js'
 import { cpuSecondsOf, inParallel, pause } from '../harness/processes.js'
-import { clientTarget, valueMaker } from '../systems/client-target.js'
+import { clientTarget, valueMaker, type LoadTarget } from '../systems/client-target.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
-import { runLoad, type LoadTarget } from '../workloads/load.js'
+import { runLoad } from '../workloads/load.js'
 import { keyOf, type Operation } from '../workloads/workloads.js'
 import { Rng } from '../workloads/rng.js'
 import { fewRegions } from './parts.js'
@@ -16,12 +16,6 @@ export interface LoadCost extends LoadFigures {
   readonly messagesPerOperation: number
   /** The CPU time of PD and the stores for one operation. */
   readonly serverCpuUs: number
-}
-
-export interface IdleCost {
-  readonly messagesPerRegionSecond: number
-  /** Of PD and the stores together; 100 is one core. */
-  readonly cpuPercent: number
 }
 
 /** On average. Gets on few regions read as many keys as those on all, so that the engine's caches favour neither. */
@@ -93,20 +87,14 @@ export class SpreadCluster {
 
   async measureLoad(work: Work, reach: Reach): Promise<LoadCost> {
     const { warmUp, seconds, inFlight } = this.options
-    const next = (): Operation => this.#operation(work, this.#regions[reach])
-    const load = { next, target: this.#target, inFlight: inFlight[0]!, rate: 0, signal: this.cluster.bench.signal }
+    const operate = (): Promise<void> => this.#target.run(this.#operation(work, this.#regions[reach]))
+    const load = { inFlight: inFlight[0]!, signal: this.cluster.bench.signal }
     await this.#settle()
-    if (warmUp > 0) await runLoad({ ...load, seconds: warmUp })
-    const { result, messages, cpuUs } = await this.#metered(() => runLoad({ ...load, seconds }))
+    if (warmUp > 0) await runLoad(operate, { ...load, seconds: warmUp })
+    const { result, messages, cpuUs } = await this.#metered(() => runLoad(operate, { ...load, seconds }))
     const { operations, firstError } = result
     if (operations === 0) throw new BenchError(`no ${work} succeeded: ${firstError}`)
     return { ...result, messagesPerOperation: messages / operations, serverCpuUs: cpuUs / operations }
-  }
-
-  async measureIdle(): Promise<IdleCost> {
-    await this.#settle()
-    const { messages, cpuUs, seconds } = await this.#metered(() => pause(1_000 * this.options.seconds))
-    return { messagesPerRegionSecond: messages / seconds / this.options.regions, cpuPercent: cpuUs / seconds / 1e4 }
   }
 
   #operation(work: Work, regions: readonly number[]): Operation {
@@ -127,16 +115,14 @@ export class SpreadCluster {
   }
 
   /** What the servers spend during `work`. The CPU time excludes that of serving the metrics. */
-  async #metered<T>(work: () => Promise<T>): Promise<{ result: T; messages: number; cpuUs: number; seconds: number }> {
+  async #metered<T>(work: () => Promise<T>): Promise<{ result: T; messages: number; cpuUs: number }> {
     const { cluster } = this
     const messagesBefore = await cluster.sumOf(messagesMetric)
     const cpuBefore = cpuSecondsOf(cluster.pids)
-    const startMs = performance.now()
     const result = await work()
-    const seconds = (performance.now() - startMs) / 1_000
     const cpuUs = 1e6 * (cpuSecondsOf(cluster.pids) - cpuBefore)
     cluster.bench.signal.throwIfAborted()
     cluster.throwIfCrashed()
-    return { result, messages: (await cluster.sumOf(messagesMetric)) - messagesBefore, cpuUs, seconds }
+    return { result, messages: (await cluster.sumOf(messagesMetric)) - messagesBefore, cpuUs }
   }
 }

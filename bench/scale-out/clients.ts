@@ -1,12 +1,10 @@
 import type { ChildProcess } from 'node:child_process'
 import type { Bench } from '../harness/bench.js'
-import { BenchError } from '../harness/figures.js'
-import { forkProgram, nextMessage } from '../harness/programs.js'
+import { forkProgram, request } from '../harness/programs.js'
 import type { RowName } from './rows.js'
 
 export interface LoadJob {
   readonly row: RowName
-  readonly keyspace: number
   readonly records: number
   readonly inFlight: number
 }
@@ -32,15 +30,12 @@ export class LoadClient {
   readonly #child: ChildProcess
 
   constructor(bench: Bench, pd: string) {
-    const { seed, valueBytes } = bench.options
-    this.#child = forkProgram(bench, program, [pd, String(seed), String(valueBytes)], { execArgv })
+    const { seed, valueBytes, keyspace } = bench.options
+    this.#child = forkProgram(bench, program, [pd, ...[seed, valueBytes, keyspace].map(String)], { execArgv })
   }
 
   /** `stop` resolves when no operation is in flight. */
-  async send(command: LoadCommand): Promise<LoadCounts> {
-    if (this.#child.connected) this.#child.send(command)
-    const response = await nextMessage<LoadCounts | string>(this.#child, 'the client process')
-    if (typeof response === 'string') throw new BenchError(`the client failed: ${response}`)
-    return response
+  send(command: LoadCommand): Promise<LoadCounts> {
+    return request(this.#child, command)
   }
 }

@@ -1,5 +1,5 @@
 /** A client process of `karst bench scale-out`. Its load runs until it is stopped, and can be read meanwhile. */
-import { defaultTimeoutMs, type KarstClient } from '../../src/client/client.js'
+import { defaultTimeoutMs } from '../../src/client/client.js'
 import { openClientEnv } from '../../src/client/connect/client-env.js'
 import { commandTls } from '../../src/security/command-tls.js'
 import { noLog } from '../../src/runtime/process/logging.js'
@@ -11,10 +11,9 @@ import type { LoadCommand, LoadCounts, LoadJob } from './clients.js'
 import { countReceived, countSent } from './messages.js'
 import { workloadOf } from './rows.js'
 
-const [pd = '', seed = '1', valueBytes = '256'] = process.argv.slice(2)
+const [pd = '', seed, valueBytes, keyspace] = process.argv.slice(2)
 const fill = { batchKeys: 200, lanes: 4 }
 const makeValue = valueMaker(Number(valueBytes), 'scale-out', Number(seed))
-const clients = new Map<number, KarstClient>()
 const counts: { done: number; failed: number; storeMessages: number; firstError: string | undefined } = {
   done: 0,
   failed: 0,
@@ -30,14 +29,10 @@ const countMessage = (): void => void counts.storeMessages++
 env.network.dial = (address, handler) =>
   address === pd ? dial(address, handler) : countSent(dial(address, countReceived(handler, countMessage)), countMessage)
 
-function clientOf(keyspace: number): KarstClient {
-  const client = clients.get(keyspace) ?? connectFrom(env, [pd], { keyspace, pdTimeoutMs: defaultTimeoutMs })
-  clients.set(keyspace, client)
-  return client
-}
+const client = connectFrom(env, [pd], { keyspace: Number(keyspace), pdTimeoutMs: defaultTimeoutMs })
+const target = clientTarget(client, makeValue)
 
-async function writeRecords({ row, keyspace, records }: LoadJob): Promise<void> {
-  const target = clientTarget(clientOf(keyspace), makeValue)
+async function writeRecords({ row, records }: LoadJob): Promise<void> {
   await inParallel(Math.ceil(records / fill.batchKeys), fill.lanes, async batch => {
     const first = batch * fill.batchKeys
     const keys = Array.from({ length: Math.min(fill.batchKeys, records - first) }, (_, at) => keyOf(first + at))
@@ -45,14 +40,8 @@ async function writeRecords({ row, keyspace, records }: LoadJob): Promise<void> 
   })
 }
 
-function start({ row, keyspace, records, inFlight }: LoadJob): void {
-  const client = clientOf(keyspace)
-  const target = clientTarget(client, makeValue)
-  const next = workloadOf(row).make({
-    records,
-    seed: 1_000 * Number(seed) + jobs++,
-    scanRows: 1,
-  })
+function start({ row, records, inFlight }: LoadJob): void {
+  const next = workloadOf(row).make({ records, seed: 1_000 * Number(seed) + jobs++, scanRows: 1 })
   // The client of gets takes as much CPU time as the stores, so it draws its keys beforehand and calls the library directly.
   const keys =
     row === 'get' ? Array.from({ length: records }, () => Buffer.from((next() as { readonly key: string }).key)) : []
@@ -85,12 +74,5 @@ async function obey(command: LoadCommand): Promise<LoadCounts> {
 }
 
 process.on('SIGINT', () => {}) // The benchmark stops this process; Ctrl-C reaches the whole group.
-process.on('disconnect', () => {
-  process.exit(0)
-})
-process.on('message', (command: LoadCommand) => {
-  obey(command).then(
-    now => process.send?.(now),
-    (error: unknown) => process.send?.(String(error)),
-  )
-})
+process.on('disconnect', () => process.exit(0))
+process.on('message', (command: LoadCommand) => void obey(command).then(now => process.send!(now)))

@@ -6,9 +6,9 @@ import { BenchError } from '../harness/figures.js'
 import { inParallel } from '../harness/processes.js'
 import type { ReportStep } from '../harness/progress.js'
 import { patientElections } from '../systems/karst-cluster.js'
+import type { NodeCluster } from '../systems/node-cluster.js'
 import { keyOf } from '../workloads/workloads.js'
 import type { LoadJob } from './clients.js'
-import type { NodeCluster } from './node-cluster.js'
 
 export const regionsPerStore = 16
 /** These only shorten the set-up, because no replica moves during the rounds. A node divides its limit among its stores. */
@@ -28,8 +28,6 @@ async function regionsOf({ admin }: NodeCluster): Promise<readonly Region[]> {
 /** The first key of each region. */
 function startKeys({ stores }: NodeCluster, { records }: LoadJob): readonly string[] {
   const count = regionsPerStore * stores.length
-  if (records < count)
-    throw new BenchError(`${count} regions need as many keys, not ${records}: use --records ${regionsPerStore} or more`)
   return Array.from({ length: count }, (_, at) => keyOf(Math.floor((at * records) / count)))
 }
 
@@ -95,16 +93,5 @@ async function checkPlacement(cluster: NodeCluster, report: ReportStep): Promise
   const range = `${Math.min(...leaders)} to ${Math.max(...leaders)} regions`
   if (Math.min(...leaders) < regionsPerStore / 2)
     throw new BenchError(`PD's placement is uneven: a store leads ${range}`)
-  report(`a store leads ${range}, and shares regions with ${(await peersPerStore(cluster)).toFixed(1)} others`)
+  report(`a store leads ${range}`)
 }
-
-/** The mean number of other stores with which a store shares a region. */
-export function meanPeers(regions: readonly Region[], stores: number): number {
-  const pairs = regions.flatMap(({ peers }) =>
-    peers.flatMap(one => peers.flatMap(other => (one === other ? [] : `${one.storeId} ${other.storeId}`))),
-  )
-  return new Set(pairs).size / stores
-}
-
-const peersPerStore = async (cluster: NodeCluster): Promise<number> =>
-  meanPeers(await regionsOf(cluster), cluster.stores.length)

@@ -71,7 +71,7 @@ export async function killLeader(cluster: KarstCluster, keys: readonly string[],
   await pause(asleepMs)
   const addresses: string[] = []
   await inParallel(keys.length, 64, async at => {
-    addresses[at] = (await cluster.route(keys[at]!, keys[at]!)).address
+    addresses[at] = (await cluster.route(keys[at]!)).address
   })
   const hit = keys.filter((_, at) => addresses[at] === addresses[0])
   const node = cluster.processAt(addresses[0]!)

@@ -7,12 +7,10 @@ import { physicalOf } from '../../src/common/ids.js'
 import { apiPrefix } from '../../src/dashboard/api.js'
 import { encodeContinuousTask } from '../../src/logbackup/task-info.js'
 import { PdUnavailableError } from '../../src/pd/api.js'
-import { youngMs } from '../../src/server/store/store-pd.js'
-import { keyOf } from '../../src/sim/pd-model/model-region.js'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
-import { scoped, type Bench } from '../harness/bench.js'
+import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { cpuSeconds, inParallel, pause, residentBytes, startProcess, until } from '../harness/processes.js'
+import { inParallel, pause, residentBytes, startProcess, until } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
 import { printSection } from '../harness/section.js'
 import { figureOf } from '../systems/karst-cluster.js'
@@ -20,74 +18,41 @@ import { firstSuccess } from './failover.js'
 import { leaderOf, measured, startPdRig, told, type PdRig, type Row } from './pd-rig.js'
 
 const hosts = 12
-const storesPerHost = { usual: 9, idle: 40 }
-/** With fewer regions, each host has one store, and four when idle. */
+/** With fewer regions, each host has one store instead of nine. */
 const fullRegionsMin = 10_000
-const idleRegionsMax = 48_000
-const routesAsked = 100
 const pages = ['overview', 'series?seconds=600', 'heat?measure=writes&seconds=600', 'regions']
 const everyMs = { timestamp: 10, split: 200, dashboard: 1_000, watch: 1_000, status: 15_000 }
 
 export async function runPdScale(bench: Bench): Promise<void> {
   const { regions, seconds } = bench.options
-  const perHost = regions >= fullRegionsMin ? storesPerHost : { usual: 1, idle: 4 }
-  const rows = await scoped(bench, async inner => {
-    const rig = await startPdRig(inner, { hosts, storesPerHost: perHost.usual, regions })
-    return [
-      ...told(await hearAll(rig, regions)),
-      ...(await underLoad(rig, 1_000 * seconds)),
-      ...told([['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')]]),
-      ...told(await killLeader(rig)),
-    ]
-  })
-  const rig = await startPdRig(bench, {
-    hosts,
-    storesPerHost: perHost.idle,
-    regions: Math.min(regions, idleRegionsMax),
-  })
-  await pause(youngMs + 1_000)
-  say('the stores report all regions')
-  for (const store of rig.cluster.stores) await rig.cluster.reportAll(store)
-  rig.cluster.startReports()
-  await counted(rig)
-  rows.push(...(await measured(rig, `${hosts * perHost.idle} idle stores`, () => pause((1_000 * seconds) / 3))))
-  const heads = [`${regions} regions on ${hosts * perHost.usual} stores`, 'measured']
+  const storesPerHost = regions >= fullRegionsMin ? 9 : 1
+  const rig = await startPdRig(bench, { hosts, storesPerHost, regions })
+  await reportAll(rig, regions)
+  const rows = [
+    ...(await underLoad(rig, 1_000 * seconds)),
+    ...told([['peak RSS of the members, MiB', rig.processes.members.map(peakMib).join(', ')]]),
+    ...told(await killLeader(rig)),
+  ]
+  const heads = [`${regions} regions on ${hosts * storesPerHost} stores`, 'measured']
   printSection(bench, { heads, rows, notes: [], figures: Object.fromEntries(rows) })
 }
 
-/** Waits until PD has checked all regions that it has heard of. */
-async function counted({ pd }: PdRig): Promise<void> {
-  say('waiting until PD has checked all regions')
-  await until('PD has counted all regions', async () => (await pd.getHealth()).countedMsAgo < 2_000)
-}
-
-async function hearAll(rig: PdRig, regions: number): Promise<Row[]> {
-  const { processes, cluster } = rig
+/** Resolves when all members know all regions, and the leader has checked them. */
+async function reportAll(rig: PdRig, regions: number): Promise<void> {
+  const { processes, cluster, pd } = rig
   const leader = await leaderOf(rig)
-  const pid = leader.child!.pid!
-  const rate = async (): Promise<string> => {
-    say('the stores report all regions')
-    const before = cpuSeconds(pid)
-    await inParallel(cluster.stores.length, 8, at => cluster.reportAll(cluster.stores[at]!))
-    return (regions / (cpuSeconds(pid) - before)).toFixed(0)
-  }
-  const hasMoved = async (): Promise<boolean> => (await leaderOf(rig)) !== leader
-  const first = await rate()
+  say('the stores report all regions')
+  await inParallel(cluster.stores.length, 8, at => cluster.reportAll(cluster.stores[at]!))
   cluster.startReports()
   say('waiting until the other members have copied them')
   for (const member of processes.members.filter(one => one !== leader)) {
     const hasAll = async (): Promise<boolean> =>
       (await figureOf(member, 'pd_region_sync_regions').catch(() => 0)) === regions
     // A member that has become the leader copies no regions.
-    await until('a member has all regions', async () => (await hasAll()) || (await hasMoved()))
+    await until('a member has all regions', async () => (await hasAll()) || (await leaderOf(rig)) !== leader)
   }
-  const again = await rate()
-  const invalid = (await hasMoved()) ? "not measured: PD's leader moved" : undefined
-  await counted(rig)
-  return [
-    ["new regions a second of the leader's processor time, while two members copy them", invalid ?? first],
-    ['heartbeats of known ones', invalid ?? again],
-  ]
+  say('waiting until PD has checked all regions')
+  await until('PD has counted all regions', async () => (await pd.getHealth()).countedMsAgo < 2_000)
 }
 
 /** Runs `run` beside clients, splits, a dashboard and `karst ctl status`. @param watch  runs every second */
@@ -184,12 +149,7 @@ async function underLoad(rig: PdRig, phaseMs: number): Promise<Row[]> {
 const peakMib = ({ child }: NodeProcess): number => Math.floor(residentBytes(child!.pid!, 'VmHWM') / 2 ** 20)
 
 async function killLeader(rig: PdRig): Promise<Row[]> {
-  const { processes, pd, cluster } = rig
-  const regions = [...cluster.groups.regions.values()]
-  const asked = Array.from(
-    { length: routesAsked },
-    (_, at) => regions[Math.floor((at * regions.length) / routesAsked)]!,
-  )
+  const { processes, pd } = rig
   const leader = await leaderOf(rig)
   say("killing PD's leader")
   const killedAtMs = performance.now()
@@ -199,14 +159,9 @@ async function killLeader(rig: PdRig): Promise<Row[]> {
     await pd.tso(1)
   })
   const timestamp = since()
-  const found = await Promise.all(
-    asked.map(async region => (await pd.getRegion(keyOf(region.start)))?.leader?.peerId === region.leader?.peerId),
-  )
-  const routes = since()
   await until('the stores have confirmed their regions', async () => (await pd.getScheduling()).unknown === '')
   return [
     ['the leader is killed: ms to a timestamp', timestamp],
-    [`to ${found.filter(Boolean).length} right routes of ${routesAsked}`, routes],
     ['to scheduling', since()],
   ]
 }

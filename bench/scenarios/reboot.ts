@@ -65,7 +65,7 @@ async function moveLeaders(cluster: KarstCluster, choose: (now: number) => Store
   await inParallel(replicas.length, 2 * lanes, async at => {
     const { startKey } = replicas[at]!.region
     const key = startKey.length === 0 ? first : startKey
-    const to = choose((await cluster.routeOf(key, key)).storeId)
+    const to = choose((await cluster.routeOf(key)).storeId)
     await cluster.moveLeader(key, () => to)
   })
 }

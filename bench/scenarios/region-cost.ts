@@ -1,7 +1,6 @@
 /** What many regions cost on three stores, each of which has all of them: one row of a table a run. */
 import { wait, type Bench } from '../harness/bench.js'
-import { residentMib } from '../harness/resident-memory.js'
-import { cpuSeconds, msOf } from '../harness/processes.js'
+import { cpuSeconds, msOf, residentMib } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
 import { printSection, tableOf } from '../harness/section.js'
 import { KarstCluster } from '../systems/karst-cluster.js'

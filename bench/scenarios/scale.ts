@@ -9,12 +9,11 @@ import { withDefaults, type Bench } from '../harness/bench.js'
 import { BenchError, sumOf } from '../harness/figures.js'
 import { inParallel, msOf, pause } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
-import { tableOf } from '../harness/section.js'
-import { MovingCluster } from '../systems/moving-cluster.js'
+import { printSection, tableOf } from '../harness/section.js'
+import { MovingCluster, type Failure } from '../systems/moving-cluster.js'
 import { watchUsage } from '../systems/store-usage.js'
 import { shuffled } from '../workloads/random-writes.js'
 import { keyOf } from '../workloads/workloads.js'
-import { Rng } from '../workloads/rng.js'
 
 const totalBytesDefault = 10 * 2 ** 30
 const openFilesMax = 1_024
@@ -26,32 +25,22 @@ const batchesInFlight = 8
 const diskFactor = 4.5
 const killPhase = 'kill and restart a store'
 
-interface Failure {
-  readonly phase: string
-  readonly error: unknown
-}
-
 const mib = (bytes: number): string => (bytes / 2 ** 20).toFixed(0)
 
 export async function runScale(given: Bench): Promise<void> {
   const { valueBytes } = withDefaults(given, given.options.randomOrder ? { valueBytes: 1 << 10 } : {}).options
   const bench = withDefaults(given, { valueBytes, records: Math.ceil(totalBytesDefault / valueBytes) })
-  const { dir, records, seed, set = [] } = bench.options
+  const { dir, records, set = [] } = bench.options
   checkDisk(dir, records * valueBytes * diskFactor)
   limitOpenFiles()
   const regionKib = Math.max(64, Math.floor(Math.min(regionBytesMax, (records * valueBytes) / regions) / 1_024))
-  const rng = new Rng(seed)
-  const failures: Failure[] = []
   const cluster = await MovingCluster.start(bench, {
     settings: ['storage.block-cache.capacity=256MiB', `coprocessor.region-split-size=${regionKib}KiB`],
     set: set.filter(one => !one.startsWith('schedule.')),
     pdSettings: set.filter(one => one.startsWith('schedule.')),
-    nextRecord: () => rng.below(records),
-    writeShare: 0.05,
-    onError: (phase, error) => failures.push({ phase, error }),
   })
   await story(cluster)
-  checkFailures(failures, bench.options.inFlight[0]!)
+  checkFailures(cluster.failures, bench.options.inFlight[0]!)
 }
 
 /** Only the writes that are in flight when their store is killed may fail, with an unknown outcome. @throws BenchError */
@@ -97,23 +86,6 @@ function isBalanced(stores: readonly StoreStatus[]): boolean {
   )
 }
 
-/** Until so many stores are balanced. @returns the time left that PD told half way, beside what it took */
-async function untilBalanced(cluster: MovingCluster, count: number): Promise<string> {
-  const seen = { reported: '', atMs: 0, lastMs: 0 }
-  await cluster.until('the stores are balanced', stores => {
-    const progress = stores.find(store => store.progress !== undefined)?.progress
-    if (progress !== undefined) seen.lastMs = performance.now()
-    if (progress !== undefined && progress.percent >= 50 && seen.reported === '') {
-      seen.reported = `at ${progress.percent} % PD estimated ${progress.secondsLeft} s left`
-      seen.atMs = seen.lastMs
-    }
-    return stores.length === count && isBalanced(stores)
-  })
-  return seen.reported === ''
-    ? 'no progress was seen'
-    : `${seen.reported}; it took ${((seen.lastMs - seen.atMs) / 1_000).toFixed(1)} s`
-}
-
 async function story(cluster: MovingCluster): Promise<void> {
   const { karst, processes, options } = cluster
   const [rows, notes]: [Record<string, string>[], string[]] = [[], []]
@@ -142,7 +114,7 @@ async function story(cluster: MovingCluster): Promise<void> {
   await underLoad('steady', () => pause(1_000 * options.seconds))
   await underLoad('add a store', () => {
     processes.launch(processes.stores[3]!)
-    return untilBalanced(cluster, 4)
+    return cluster.until('four stores are balanced', stores => stores.length === 4 && isBalanced(stores))
   })
   await underLoad('remove a store', async () => {
     const node = processes.stores[0]!
@@ -155,25 +127,19 @@ async function story(cluster: MovingCluster): Promise<void> {
   await underLoad(killPhase, () => karst.relaunch(processes.stores[1]!))
   await watched('kill and restart all nodes', () => restartAll(cluster))
   await watched('scan all rows', () => cluster.audit())
-  cluster.report(notes, tableOf(rows))
+  const figures = { load: cluster.rows, usage: rows }
+  printSection(karst.bench, { ...tableOf(cluster.rows), more: [tableOf(rows)], notes, figures })
 }
 
 async function load(cluster: MovingCluster): Promise<string> {
   const [{ records, valueBytes, randomOrder }, stores] = [cluster.options, cluster.karst.storePids]
   const diskWrites = (): number => sumOf(stores.map(bytesWrittenBy))
-  const startMs = performance.now()
   const writtenBefore = diskWrites()
   const bytes = records * valueBytes
-  const { slowestMs, tenthsMs } = await cluster.fill(batchesInFlight, randomOrder ? shuffled(records) : undefined)
-  const perSecond = (records * 1_000) / (performance.now() - startMs)
-  const tenths = tenthsMs.map((ms, at) =>
-    (((bytes / 10 / 2 ** 20) * 1_000) / Math.max(1, ms - (tenthsMs[at - 1] ?? 0))).toFixed(1),
-  )
+  const seconds = (await msOf(() => cluster.fill(batchesInFlight, randomOrder ? shuffled(records) : undefined))) / 1_000
   return (
-    `${mib(bytes)} MiB in values of ${valueBytes} bytes, in ${randomOrder ? 'random' : 'ascending'} order, ${(
-      (perSecond * valueBytes) / 2 ** 20
-    ).toFixed(1)} MiB/s, ${perSecond.toFixed(0)} rows/s; the slowest batch took ${slowestMs.toFixed(0)} ms\n` +
-    `MiB/s by tenth: ${tenths.join(', ')}\n` +
+    `${mib(bytes)} MiB in values of ${valueBytes} bytes, in ${randomOrder ? 'random' : 'ascending'} order, ` +
+    `${(bytes / seconds / 2 ** 20).toFixed(1)} MiB/s, ${(records / seconds).toFixed(0)} rows/s\n` +
     `write amplification: ${((diskWrites() - writtenBefore) / stores.length / bytes).toFixed(1)} for each replica, with the Raft log`
   )
 }

@@ -59,7 +59,7 @@ const sampleOf = ({ rng }: Full, first: number, rowCount: number, size = 100): n
   range(0, size).map(() => first + rng.below(rowCount))
 
 async function contextOf({ cluster }: Full, rows: Rows, index: number): Promise<RequestContext> {
-  return { ...(await cluster.routeOf(rows.engineKey(keyOf(index)))).context, timeoutMs }
+  return { ...(await cluster.karst.routeOf(rows.engineKey(keyOf(index)))).context, timeoutMs }
 }
 
 function recordPass({ record }: Full, job: string, cost: Cost, dataBytes: number, required = 1.5): void {
@@ -253,7 +253,7 @@ export async function runFull(bench: Bench, parts: readonly FullPart[]): Promise
     has: (at: number) => at % 3 === 0,
     valueShift: 1_000,
   }
-  const large = { name: `full-${options.mib}`, data, updates: [updates], settings }
+  const large = { data, updates: [updates], settings }
   await runLarge(large, bench, async (cluster, reporter) => {
     const tables = tablesOf(cluster.store.path)
     // The updates are in level 0, as after a flush.

@@ -1,6 +1,4 @@
-/** What `shape full` and `shape miniature` share: a load that can be kept, and measures that are printed as they come. */
-import { existsSync } from 'node:fs'
-import { resolve } from 'node:path'
+/** What `shape full` and `shape miniature` share: the load, and measures that are printed as they come. */
 import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
 import { say } from '../harness/progress.js'
@@ -13,8 +11,6 @@ import type { Settings } from './scale.js'
 import { pdSettings, ShapeCluster } from './shape-cluster.js'
 
 export interface LargeStore {
-  /** Names the kept load, so it includes the size. */
-  readonly name: string
   readonly data: Data
   /** Newer versions, which are loaded last, and uncompressed like a flush. */
   readonly updates: readonly Selection[]
@@ -59,9 +55,6 @@ export async function runLarge(
   bench: Bench,
   measure: (cluster: ShapeCluster, reporter: Reporter) => Promise<void>,
 ): Promise<void> {
-  const { options } = bench
-  const kept = resolve(options.dir, `shape-${large.name}-seed-${options.seed}`)
-  const isReused = options.keep === true && existsSync(kept)
   const results: Measure[] = []
   const reporter: Reporter = {
     record: (one, value) => {
@@ -72,12 +65,10 @@ export async function runLarge(
     },
     notes: [`Changed in the store: ${settingsText(large.settings)}.`, `Changed in PD: ${pdSettings.join(', ')}.`],
   }
-  const cluster = await ShapeCluster.prepare(bench, large.data, isReused ? kept : undefined)
+  const cluster = await ShapeCluster.prepare(bench, large.data)
   try {
     cluster.store.settings = large.settings
-    if (!isReused) await load(cluster, large)
-    if (!isReused && options.keep === true) await cluster.keep(kept)
-    if (options.keep === true) say(`the load is kept in ${kept}`)
+    await load(cluster, large)
     await measure(cluster, reporter)
   } finally {
     const section = sectionOf(results)

@@ -67,7 +67,7 @@ async function awaitCompactions({ store }: ShapeCluster): Promise<void> {
 async function dropTable(cluster: ShapeCluster, { record }: Reporter, limitBytes: number): Promise<void> {
   const { store, client, data } = cluster
   const { txn, raw } = data
-  const { context } = await cluster.routeOf(raw.engineKey('small'))
+  const { context } = await cluster.karst.routeOf(raw.engineKey('small'))
   const put = { context, key: raw.wireKey('small'), value: raw.value(0).subarray(0, 100), ttlSeconds: 0 }
   const refusals: string[] = []
   const state = { isDropping: true, sent: 0, peakBytes: 0 }
@@ -115,7 +115,7 @@ export async function runMiniature(bench: Bench): Promise<void> {
     'raftstore.pd-store-heartbeat-tick-interval': '500ms',
     'raftstore.consistency-check-interval': 0,
   }
-  const large = { name: `miniature-${regions}`, data, updates: [], settings }
+  const large = { data, updates: [], settings }
   await runLarge(large, bench, async (cluster, reporter) => {
     const [{ store }, { txn }, { record, notes }, rng] = [cluster, data, reporter, new Rng(seed)]
     say('starting the store')

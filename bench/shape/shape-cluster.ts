@@ -1,5 +1,4 @@
 /** PD and the scaled-down store, which holds the only replica of every region. */
-import { cpSync, linkSync, renameSync, rmSync } from 'node:fs'
 import type { KarstClient } from '../../src/client/client.js'
 import { errorText } from '../../src/common/error-text.js'
 import type { StoreId } from '../../src/common/ids.js'
@@ -30,16 +29,6 @@ export const pdSettings = [
 /** Long enough for PD to scan the locks of all regions on a busy machine. */
 export const timeoutMs = 120_000
 
-/** Tables never change, so the copy shares them. */
-function copyCluster(from: string, to: string): void {
-  const isCopied = (source: string, target: string): boolean => {
-    if (!source.endsWith('.sst')) return true
-    linkSync(source, target)
-    return false
-  }
-  cpSync(from, to, { recursive: true, filter: isCopied })
-}
-
 export class ShapeCluster {
   readonly store: ScaledStore
   /** The loaded transactional rows that a row has overwritten or dropped. */
@@ -59,8 +48,8 @@ export class ShapeCluster {
     karst.bench.teardown(() => this.store.stop('SIGKILL'))
   }
 
-  /** Starts nothing yet. @param kept  a folder that `keep` has written */
-  static async prepare(bench: Bench, data: Data, kept?: string): Promise<ShapeCluster> {
+  /** Starts nothing yet. */
+  static async prepare(bench: Bench, data: Data): Promise<ShapeCluster> {
     const settings = ['storage.reserve-space=0', 'raftstore.pd-store-heartbeat-tick-interval=500ms']
     const karst = await KarstCluster.prepare(bench, {
       name: 'shape',
@@ -70,7 +59,6 @@ export class ShapeCluster {
       keyspace,
       timeoutMs,
     })
-    if (kept !== undefined) copyCluster(kept, karst.processes.folder)
     return new ShapeCluster(karst, data)
   }
 
@@ -96,14 +84,6 @@ export class ShapeCluster {
     const cluster = await this.open()
     await cluster.split(this.data.raw.boundaries(empty.raw))
     await cluster.splitTxns(this.data.txn.boundaries(empty.txn))
-  }
-
-  /** Stops PD, and copies the cluster for later runs. The store must be stopped. */
-  async keep(folder: string): Promise<void> {
-    await this.#processes.stop(this.#processes.pd)
-    rmSync(`${folder}.new`, { recursive: true, force: true })
-    copyCluster(this.#processes.folder, `${folder}.new`)
-    renameSync(`${folder}.new`, folder)
   }
 
   /** Loads these levels, and waits until the store has nothing left to do with them. */
@@ -154,10 +134,6 @@ export class ShapeCluster {
   /** Whether the store must have this row with the value that was loaded. */
   isAsLoaded(rows: Rows, index: number): boolean {
     return (this.#hasUpperLevels || rows.heightOf(index) === 0) && (rows.mode === 'raw' || !this.changed.has(index))
-  }
-
-  routeOf(key: Uint8Array): ReturnType<KarstCluster['routeOf']> {
-    return this.karst.routeOf(key, key)
   }
 
   /** Sends a request to the scaled-down store. */

@@ -75,7 +75,7 @@ async function importRegion(cluster: ShapeCluster, rows: Rows, region: number, e
       value: isRaw ? storedValue(value, expirySeconds) : value,
     })),
   )
-  const { context } = await cluster.routeOf(rows.engineKey(imported[0]![0]))
+  const { context } = await cluster.karst.routeOf(rows.engineKey(imported[0]![0]))
   const fileId = randomBytes(16)
   const commitTs = isRaw ? tsZero : await cluster.pd.tso(1)
   const file = { context, fileId, sequence: 0, commitTs, rows: packed, isDelete: emptyBytes, isLast: true }
@@ -177,7 +177,7 @@ async function moveReplica(cluster: ShapeCluster): Promise<Cost> {
   } = cluster
   const first = txn.regionAt(3 / 4)
   const key = txn.engineKey(keyOf(first))
-  const own = (await cluster.routeOf(key)).voters[0]!
+  const own = (await cluster.karst.routeOf(key)).voters[0]!
   const other = await cluster.addStore()
   const cost = await measure(cluster, async () => {
     const { tableBytes } = store

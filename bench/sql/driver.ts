@@ -15,8 +15,7 @@ export function statementDriver(port: number, client: typeof statementClient | t
     client === baselineClient ? findStatement(work.name)?.baseline : findStatement(work.name)
   return {
     client,
-    sharing: 'separate',
-    skips: cell => (caseOf(cell) === undefined ? '' : undefined),
+    runs: cell => caseOf(cell) !== undefined,
     prepare: async (cell, { signal, seed, records }) => {
       try {
         while (idle.length < cell.inFlight) idle.push(await openSession(port, signal))
@@ -33,7 +32,7 @@ export function statementDriver(port: number, client: typeof statementClient | t
           .run(session, context)
           .finally(() => idle.push(session))
       }
-      return runLoad({ next: () => undefined, target: { run }, seconds, inFlight: cell.inFlight, rate: 0, signal })
+      return runLoad(run, { seconds, inFlight: cell.inFlight, signal })
     },
   }
 }

@@ -1,55 +1,33 @@
-/** A process of its own for a TypeScript client: what it costs is counted apart from the servers and from the benchmark. */
-import { commandTls } from '../../src/security/command-tls.js'
-import { noLog } from '../../src/runtime/process/logging.js'
-import { clientTarget, valueMaker } from './client-target.js'
-import type { ClientAnswer, ClientJob } from './client-process.js'
+/** The TypeScript client in a process of its own, so that its CPU time is counted apart from the servers' and the benchmark's. */
 import { openConnection } from '../../src/client/connect/connection.js'
+import type { Isolation } from '../../src/client/txn/txn-options.js'
+import { noLog } from '../../src/runtime/process/logging.js'
+import { commandTls } from '../../src/security/command-tls.js'
+import type { RunSettings } from '../harness/subject.js'
 import { runLoad } from '../workloads/load.js'
 import { findWorkload } from '../workloads/workloads.js'
+import { clientTarget, valueMaker } from './client-target.js'
 
-const [address = '', keyspace = '0', isolation] = process.argv.slice(2)
-const { client, close } = openConnection({
+/** The process responds with the run's `LoadFigures`. */
+export interface ClientJob extends Omit<RunSettings, 'signal'> {
+  readonly work: string
+  readonly inFlight: number
+}
+
+const [address = '', keyspace, isolation] = process.argv.slice(2)
+const { client } = openConnection({
   name: 'bench',
   log: noLog,
   pdAddresses: address.split(','),
   keyspace: Number(keyspace),
   tls: commandTls(),
-  // TiKV has only snapshot isolation, so a comparison uses that level unless it asks for the other.
-  isolation: isolation === 'serializable' ? isolation : 'snapshot',
+  isolation: isolation as Isolation,
 })
-let stop = new AbortController()
 
-const say = (answer: ClientAnswer): void => {
-  process.send?.(answer)
-}
-
-async function work(job: ClientJob): Promise<void> {
-  const workload = findWorkload(job.work)
-  if (workload === undefined) throw new Error(`no workload ${job.work}`)
-  stop = new AbortController()
-  const figures = await runLoad({
-    next: workload.make(job),
-    target: clientTarget(client, valueMaker(job.valueBytes, job.stamp, job.seed)),
-    seconds: job.seconds,
-    inFlight: job.inFlight,
-    rate: job.rate,
-    signal: stop.signal,
-  })
-  say({ kind: 'done', figures })
-}
-
-process.on('SIGINT', () => {}) // The benchmark decides when we stop; Ctrl-C reaches the whole group.
-process.on('disconnect', () => {
-  process.exit(0)
+process.on('SIGINT', () => {}) // The benchmark stops this process; Ctrl-C reaches the whole group.
+process.on('disconnect', () => process.exit(0))
+process.on('message', (job: ClientJob) => {
+  const next = findWorkload(job.work)!.make(job)
+  const target = clientTarget(client, valueMaker(job.valueBytes, job.stamp, job.seed))
+  void runLoad(() => target.run(next()), job).then(figures => process.send!(figures))
 })
-process.on('message', (message: ClientJob | 'stop' | 'close') => {
-  if (message === 'stop') stop.abort()
-  else if (message === 'close') {
-    close()
-    process.disconnect?.()
-  } else
-    work(message).catch((error: unknown) => {
-      say({ kind: 'failed', reason: String(error) })
-    })
-})
-say({ kind: 'ready' })

@@ -1,8 +1,11 @@
 import type { KarstClient } from '../../src/client/client.js'
 import { unreachable } from '../../src/common/assert.js'
-import type { LoadTarget } from '../workloads/load.js'
 import { stampBytes, type Operation, type TxnOperation } from '../workloads/workloads.js'
 import { Rng } from '../workloads/rng.js'
+
+export interface LoadTarget {
+  run(operation: Operation): Promise<void>
+}
 
 const poolBytes = 1 << 20
 
@@ -36,7 +39,6 @@ export function clientTarget(client: KarstClient, makeValue: () => Uint8Array): 
       const missing = values.indexOf(undefined)
       if (missing >= 0) throw new Error(`key ${keys[missing]} is missing`)
     }
-    if (does === 'read') return check(await client.snapshot().batchGet(keys))
     await client.transact(async txn => {
       if (does === 'derive') {
         check(await txn.batchGet(keys.slice(0, -1)))

@@ -5,9 +5,8 @@ import { builtPath, sourcePath } from '../harness/built-programs.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
 import { run, runLoader } from './native-load.js'
-import type { Cell, Driver, RunSettings } from '../harness/subject.js'
+import type { Cell, RunSettings } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
-import { isTxn, type CommitOptions } from '../workloads/workloads.js'
 
 /** It pins the same versions as the compatibility test of this client. */
 const moduleFolder = sourcePath('client-go')
@@ -31,22 +30,16 @@ export async function buildGoProgram(name: 'load' | 'geo' | 'feed' | 'overload',
   return goProgramPath(name)
 }
 
-export async function buildGoLoader(signal: AbortSignal): Promise<void> {
-  await buildGoProgram('load', signal)
-}
-
 export interface GoOperation {
   readonly does: string
   readonly keys: readonly string[]
   /** Of a scan. */
   readonly rows?: number
-  readonly commit?: CommitOptions
 }
 
 /** See `plan` in bench/native/client-go/load/main.go. */
 export interface GoPlan {
-  readonly system: 'karst' | 'etcd'
-  /** PD's addresses, comma-separated, or the URL of etcd's leader. */
+  /** PD's addresses, comma-separated. */
   readonly address: string
   readonly seconds: number
   readonly inFlight: number
@@ -54,10 +47,8 @@ export interface GoPlan {
   readonly operations: readonly GoOperation[]
   readonly tls?: CertificateFiles | undefined
   readonly isRaw?: boolean
-  readonly isV1?: boolean
   readonly isOnce?: boolean
   readonly splitKeys?: readonly string[]
-  readonly keepsLeaders?: boolean
 }
 
 /** @returns the program's arguments */
@@ -98,9 +89,6 @@ export async function startGo(plan: GoPlan, leadIn: LeadIn, signal: AbortSignal)
   }
 }
 
-export const goRunsTxns = ({ work, rate }: Cell): boolean =>
-  isTxn(work) && work.name !== 'txn-row' && !work.name.startsWith('derive-') && rate === 0
-
 export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
   const { records, seconds } = settings
   const length = records > fewRecordsMax ? Math.min(fewRecordsMax, operationsPerSecondMax * seconds) : operationsDrawn
@@ -112,18 +100,3 @@ export function drawOperations({ work }: Cell, settings: RunSettings): GoOperati
     throw new BenchError(`the Go client has no operation ${one.kind}`)
   })
 }
-
-/** Transactions by client-go on karst's gRPC ports, or by etcd's Go client on etcd. */
-export const goDriver = (system: 'karst' | 'etcd', address: () => Promise<string>): Driver => ({
-  client: '1 process, Go',
-  sharing: 'go',
-  skips: cell => (goRunsTxns(cell) ? undefined : 'Go runs only optimistic transactions in a closed loop'),
-  run: async (cell, settings) => {
-    const { seconds, valueBytes, signal } = settings
-    const operations = drawOperations(cell, settings)
-    return await runGo(
-      { system, address: await address(), seconds, inFlight: cell.inFlight, valueBytes, operations },
-      signal,
-    )
-  },
-})

@@ -2,7 +2,6 @@ import { join } from 'node:path'
 import type { KarstClient } from '../../src/client/client.js'
 import { openConnection, type Connection } from '../../src/client/connect/connection.js'
 import { toTxnKey } from '../../src/client/txn/keys.js'
-import { regionCovers } from '../../src/common/cluster/region.js'
 import { emptyBytes, equalBytes, toHex } from '../../src/common/encoding/bytes.js'
 import { regionId, type StoreId } from '../../src/common/ids.js'
 import type { PdClient } from '../../src/pd/api.js'
@@ -26,8 +25,6 @@ export interface LeaderRoute {
   readonly address: string
   readonly storeId: number
   readonly context: RequestContext
-  /** Does the region hold all keys asked for? */
-  readonly coversAll: boolean
   readonly voters: readonly StoreId[]
 }
 
@@ -211,32 +208,32 @@ export class KarstCluster {
   /** Waits until the first region has all its replicas. */
   async replicated(wanted = Math.min(replicas, this.processes.stores.length)): Promise<void> {
     for (const untilMs = performance.now() + replicatedMsMax; ; await pause(100)) {
-      const { voters } = await this.route('', '')
+      const { voters } = await this.route('')
       if (voters.length >= wanted) return
       if (performance.now() > untilMs)
         throw new BenchError(`the region still has ${voters.length} of ${wanted} replicas`)
     }
   }
 
-  /** Where the region of `first` is led, asked anew: leaders move. */
-  route(first: string, last: string): Promise<LeaderRoute> {
-    return this.routeOf(this.#engineKey(first), this.#engineKey(last))
+  /** Where the key's region is led, asked anew: leaders move. */
+  route(key: string): Promise<LeaderRoute> {
+    return this.routeOf(this.#engineKey(key))
   }
 
-  /** As route, for engine keys. */
-  async routeOf(first: Uint8Array, last: Uint8Array): Promise<LeaderRoute> {
+  /** As route, for an engine key. */
+  async routeOf(key: Uint8Array): Promise<LeaderRoute> {
     const { pd } = this.connection
-    let found = await pd.getRegion(first)
+    let found = await pd.getRegion(key)
     // Clients find a leader before PD has heard of it.
     for (
       const untilMs = performance.now() + splitMsMax;
       !found?.leader && performance.now() < untilMs;
       await pause(50)
     ) {
-      found = await pd.getRegion(first)
+      found = await pd.getRegion(key)
     }
     const leader = found?.leader
-    if (!found || !leader) throw new BenchError('PD knows no leader for the keys')
+    if (!found || !leader) throw new BenchError('PD knows no leader for the key')
     const store = (await pd.getStores()).find(one => one.storeId === leader.storeId)
     if (!store) throw new BenchError(`PD does not know store ${leader.storeId}`)
     const { region } = found
@@ -245,7 +242,6 @@ export class KarstCluster {
       storeId: leader.storeId,
       context: { regionId: region.regionId, epoch: region.epoch, peerId: leader.peerId, timeoutMs: 10_000 },
       voters: region.peers.filter(peer => peer.role === 'voter').map(peer => peer.storeId),
-      coversAll: regionCovers(region, first, last),
     }
   }
 
@@ -270,7 +266,7 @@ export class KarstCluster {
     const batch = 100
     for (let at = 0; at < keys.length; at += batch) {
       const some = keys.slice(at, at + batch)
-      const { address, context } = await this.routeOf(some[0]!, some[0]!)
+      const { address, context } = await this.routeOf(some[0]!)
       const request = { context, keys: some }
       const answer = await this.connection.channel(address).call('SplitRegion', request, { timeoutMs: splitMsMax })
       if (!answer.answered) throw new BenchError(`split: ${answer.failure.kind} ${answer.failure.reason}`)
@@ -313,7 +309,7 @@ export class KarstCluster {
   async moveLeader(key: Uint8Array, choose: (voters: readonly StoreId[]) => StoreId): Promise<boolean> {
     const untilMs = performance.now() + spreadMsMax
     for (let tries = 0; ; tries++, await pause(100)) {
-      const { address, storeId, context, voters } = await this.routeOf(key, key)
+      const { address, storeId, context, voters } = await this.routeOf(key)
       const toStoreId = choose(voters)
       if (storeId === toStoreId) return tries > 0
       if (performance.now() > untilMs)

@@ -1,13 +1,15 @@
+import type { Isolation } from '../../src/client/txn/txn-options.js'
 import { equalBytes, utf8 } from '../../src/common/encoding/bytes.js'
+import { tlsEnvironment } from '../../src/security/command-tls.js'
 import type { Bench } from '../harness/bench.js'
 import type { LoadFigures } from '../harness/figures.js'
 import { inParallel } from '../harness/processes.js'
+import { forkProgram, request } from '../harness/programs.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { isTxn, keyOf, stampBytes } from '../workloads/workloads.js'
 import { Rng } from '../workloads/rng.js'
-import { ClientProcess, jobOf } from './client-process.js'
+import type { ClientJob } from './client-main.js'
 import { valueMaker } from './client-target.js'
-import { goDriver } from './go-load.js'
 import { KarstCluster, type ClusterPlan } from './karst-cluster.js'
 
 const preloadBatchKeys = 1_000
@@ -18,53 +20,42 @@ const auditKeys = 1_000
 export interface SystemPlan extends ClusterPlan {
   /** The addresses of a cluster that runs already. */
   readonly pd?: readonly string[] | undefined
-  /** The default of the TypeScript client. */
-  readonly isolation?: 'serializable'
-  /** The raw records are cut into so many, whose leaders are spread. Default 1. */
-  readonly regions?: number
+  /** Of the TypeScript client. Default: snapshot isolation, which is the only one of TiKV. */
+  readonly isolation?: Isolation
 }
 
-const typeScriptDriver = (client: ClientProcess): Driver => ({
-  client: '1 process, TypeScript',
-  sharing: 'shared',
-  skips: () => undefined,
-  run: (cell, settings) => client.run(jobOf(cell, settings), settings.signal),
-})
+function startClient({ bench, pd, keyspace, own }: KarstCluster, isolation: Isolation = 'snapshot'): Driver {
+  const env = { ...process.env, ...(own?.tls && tlsEnvironment(own.tls)) }
+  const args = [pd.join(), String(keyspace), isolation]
+  const child = forkProgram(bench, new URL('./client-main.js', import.meta.url), args, { env })
+  return {
+    client: 'TypeScript',
+    run: ({ work, inFlight }, { signal: _, ...settings }) =>
+      request(child, { ...settings, work: work.name, inFlight } satisfies ClientJob),
+  }
+}
 
 export class KarstSystem implements System {
-  readonly drivers: readonly Driver[]
   #hasTxnRecords = false
 
   private constructor(
     readonly name: string,
     readonly cluster: KarstCluster,
-    readonly client: ClientProcess,
-    readonly regions: number,
-  ) {
-    const grpcAddress = cluster.own?.grpcAddress
-    this.drivers = [
-      typeScriptDriver(client),
-      ...(grpcAddress === undefined ? [] : [goDriver('karst', () => Promise.resolve(grpcAddress))]),
-    ]
-  }
+    readonly drivers: readonly Driver[],
+  ) {}
 
   static async start(bench: Bench, plan: SystemPlan = {}): Promise<KarstSystem> {
     const cluster = await (plan.pd === undefined ? KarstCluster.start(bench, plan) : KarstCluster.at(bench, plan.pd))
-    const system = new KarstSystem(
-      plan.name ?? 'karst',
-      cluster,
-      await startClient(cluster, plan.isolation),
-      plan.regions ?? 1,
-    )
+    const system = new KarstSystem(plan.name ?? 'karst', cluster, [startClient(cluster, plan.isolation)])
     if (plan.pd !== undefined) bench.teardown(() => system.#hasTxnRecords && system.#removeTxnRecords())
     return system
   }
 
   /** This system, and its cluster with a client that uses snapshot isolation. Both then work on the same regions and versions. */
-  async withSnapshotClient(): Promise<System[]> {
+  withSnapshotClient(): System[] {
     const other: System = {
       name: 'snapshot',
-      drivers: [typeScriptDriver(await startClient(this.cluster))],
+      drivers: [startClient(this.cluster)],
       serverPids: () => this.serverPids(),
       prepare: (...cell) => this.prepare(...cell),
     }
@@ -75,15 +66,14 @@ export class KarstSystem implements System {
     return this.cluster.pids
   }
 
-  async preload(settings: RunSettings, onProgress: (done: number) => void): Promise<void> {
-    const { records } = settings
-    let done = 0
-    await inBatches(settings, async pairs => {
-      await this.cluster.client.raw.batchPut(pairs, { timeoutMs: 30_000, retryUndetermined: true })
-      onProgress((done += pairs.length))
-    })
-    if (this.regions === 1) return
-    const starts = Array.from({ length: this.regions }, (_, at) => keyOf(Math.floor((at * records) / this.regions)))
+  /** Cuts the raw records into `--regions` regions, and spreads their leaders. */
+  async preload(settings: RunSettings): Promise<void> {
+    const { records, regions } = this.cluster.bench.options
+    await inBatches(settings, pairs =>
+      this.cluster.client.raw.batchPut(pairs, { timeoutMs: 30_000, retryUndetermined: true }),
+    )
+    if (regions === 1) return
+    const starts = Array.from({ length: regions }, (_, at) => keyOf(Math.floor((at * records) / regions)))
     await this.cluster.split(starts.slice(1))
     await this.cluster.dealLeaders(starts)
   }
@@ -135,16 +125,6 @@ export class KarstSystem implements System {
 export function hitsAreEnough(hits: number, asked: number, written: number, records: number): boolean {
   const share = 1 - (1 - 1 / records) ** written
   return hits >= asked * share - 5 * Math.sqrt(asked * share * (1 - share)) - 1
-}
-
-/** The TypeScript client in its own process. */
-async function startClient(
-  { bench, pd, keyspace, own }: KarstCluster,
-  isolation?: 'serializable',
-): Promise<ClientProcess> {
-  const client = await ClientProcess.start(pd.join(), keyspace, own?.tls, isolation)
-  bench.teardown(() => client.close())
-  return client
 }
 
 /** Passes all records to `write`. */

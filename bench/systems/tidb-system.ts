@@ -34,8 +34,7 @@ export async function startTidb(
 /** A workload's name is that of a sysbench script. */
 export const sysbenchDriver = (port: number): Driver => ({
   client: 'sysbench',
-  sharing: 'separate',
-  skips: () => undefined,
+  runs: ({ work }) => work.name.startsWith('oltp_'),
   run: async ({ work, inFlight }, settings) => {
     // It takes whole seconds only.
     const seconds = Math.ceil(settings.seconds)

@@ -8,7 +8,7 @@ import type { Cell } from '../harness/subject.js'
 import { findWorkload, isTxn, sqlWorkload, txnWrite } from '../workloads/workloads.js'
 import { modelledDiskMicros, type TikvRow } from './rows.js'
 import type { Servers, ServersPlan } from './servers.js'
-import type { Side } from './sides.js'
+import { driverOf, type Side } from './sides.js'
 
 /** A client draws its keys in advance, and must not run out of them. */
 const sliceSecondsMax = 30
@@ -16,26 +16,21 @@ const sliceSecondsMax = 30
 const keptMicros = 20_000
 
 const writes = {
-  raw: { work: findWorkload('put')!, inFlight: 64, rate: 0 },
-  txn: { work: txnWrite, inFlight: 64, rate: 0 },
-  sql: { work: sqlWorkload('oltp_read_write'), inFlight: 16, rate: 0 },
+  raw: { work: findWorkload('put')!, inFlight: 64 },
+  txn: { work: txnWrite, inFlight: 64 },
+  sql: { work: sqlWorkload('oltp_read_write'), inFlight: 16 },
 }
 
 const writesOf = ({ client, work }: TikvRow): Cell =>
   client !== 'client-go' ? writes.sql : isTxn(work) ? writes.txn : writes.raw
 
 /** Writes at random keys for `--minutes`, to each kind of data that the rows have. Nothing is compacted by hand afterwards. */
-export async function overwrite(bench: Bench, rows: readonly TikvRow[], { drivers }: Side): Promise<void> {
+export async function overwrite(bench: Bench, rows: readonly TikvRow[], side: Side): Promise<void> {
   const settings = settingsOf(bench)
   const cells = [...new Set(rows.map(writesOf))]
   for (let left = 60 * bench.options.minutes; left > 0; left -= sliceSecondsMax) {
     const slice = { ...settings, seconds: Math.min(left, sliceSecondsMax), seed: settings.seed - left }
-    const run = (cell: Cell): Promise<unknown> =>
-      drivers
-        .find(driver => driver.skips(cell) === undefined)!
-        .run(cell, slice)
-        .then(succeeded)
-    await Promise.all(cells.map(run))
+    await Promise.all(cells.map(cell => driverOf(side, cell).run(cell, slice).then(succeeded)))
   }
 }
 

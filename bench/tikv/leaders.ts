@@ -1,7 +1,7 @@
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { BenchError } from '../harness/figures.js'
 import { pause } from '../harness/processes.js'
-import { fewRegionsMax } from '../systems/grpc-system.js'
+import { fewRegionsMax } from '../systems/go-client.js'
 import { callPd } from '../systems/pd-http.js'
 import { storeCount } from '../systems/tikv-cluster.js'
 

@@ -1,5 +1,5 @@
 import { statements, sumStatement, type Statement } from '../sql/statements.js'
-import { findWorkload, isTxn, pairTxn, sqlWorkload, txnGet, workloads, type Workload } from '../workloads/workloads.js'
+import { findWorkload, pairTxn, sqlWorkload, txnGet, type Workload } from '../workloads/workloads.js'
 
 export interface TikvRow {
   readonly name: string
@@ -176,17 +176,4 @@ export const defaultTikvRows = tikvRows.filter(row => row.size === undefined)
 
 export const sqlRows = tikvRows.filter(row => row.client !== 'client-go')
 
-/** Any optimistic transaction workload is a row too. The Go loader has no pessimistic or serializable transactions. */
-export const allTikvRows: readonly TikvRow[] = [
-  ...tikvRows,
-  ...workloads
-    .filter(
-      work =>
-        isTxn(work) &&
-        !['txn-row', 'derive-3', 'derive-far', 'derive-spread'].includes(work.name) &&
-        !tikvRows.some(row => row.name === work.name),
-    )
-    .map(goRow),
-]
-
-export const findTikvRow = (name: string): TikvRow | undefined => allTikvRows.find(row => row.name === name)
+export const findTikvRow = (name: string): TikvRow | undefined => tikvRows.find(row => row.name === name)

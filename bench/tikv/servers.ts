@@ -5,10 +5,10 @@ import { pinnedNode } from '#scripts/install/pinned-node.mjs'
 import type { CertificateFiles } from '../../src/security/test-authority.js'
 import { newFolder, type Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { profilingEnvironment } from '../sql/loop-profile.js'
 import { KarstCluster, newCertificate, unsplit } from '../systems/karst-cluster.js'
 import { callPd } from '../systems/pd-http.js'
 import { TikvCluster, tikvSettings, usualCacheMib } from '../systems/tikv-cluster.js'
+import { profilingEnvironment } from './loop-profile.js'
 import type { Cluster } from './sides.js'
 
 /** `before` is the checkout in `--vs`. */

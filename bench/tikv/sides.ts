@@ -4,7 +4,7 @@ import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
 import { baselineClient, statementClient, statementDriver } from '../sql/driver.js'
 import { findStatement, loadQueue } from '../sql/statements.js'
-import { GrpcSystem } from '../systems/grpc-system.js'
+import { GoClient } from '../systems/go-client.js'
 import { querySql } from '../systems/sql-query.js'
 import { loadSysbench, sysbenchDriver } from '../systems/tidb-system.js'
 import { tpccTables, type Tpcc } from '../systems/tpcc.js'
@@ -50,12 +50,15 @@ function sideOf(
 
 /** client-go with API V1. */
 export function goSide(name: string, cluster: Cluster, regions: number, tls?: CertificateFiles): Side {
-  const client = new GrpcSystem(name, { address: cluster.pd.join(), isV1: true, tls, keepsLeaders: true }, regions)
+  const client = new GoClient({ address: cluster.pd.join(), tls }, regions)
   const dataOf = ({ work }: Cell): string => (isTxn(work) ? 'txn' : 'raw')
   const load: Side['prepare'] = (cell, settings) =>
-    client.prepare(cell, settings, () => spreadLeaders(cluster.pd[0]!, settings.signal, tls))
-  return { ...sideOf(name, cluster, dataOf, load, tls), drivers: client.drivers }
+    client.load(cell, settings, () => spreadLeaders(cluster.pd[0]!, settings.signal, tls))
+  return { ...sideOf(name, cluster, dataOf, load, tls), drivers: [client] }
 }
+
+/** The driver that runs a cell, and not its baseline. */
+export const driverOf = ({ drivers }: System, cell: Cell): Driver => drivers.find(one => one.runs?.(cell) ?? true)!
 
 const isTpcc = ({ work }: Cell): boolean => work.name === 'tpcc'
 
@@ -82,15 +85,10 @@ export function sqlSide(
     await querySql(port, `analyze table ${isTpcc(cell) ? tpccTables.join() : 'test.sbtest1'}`, settings.signal)
   }
   const drivers: Driver[] = [
-    { ...sysbenchDriver(tidb.port), skips: cell => (cell.work.name.startsWith('oltp_') ? undefined : '') },
+    sysbenchDriver(tidb.port),
     statementDriver(tidb.port, statementClient),
     ...(hasBaselines ? [statementDriver(tidb.port, baselineClient)] : []),
-    {
-      client: 'go-tpc',
-      sharing: 'separate',
-      skips: cell => (isTpcc(cell) ? undefined : ''),
-      run: (cell, { seconds }) => tpcc.run(cell.inFlight, seconds),
-    },
+    { client: 'go-tpc', runs: isTpcc, run: (cell, { seconds }) => tpcc.run(cell.inFlight, seconds) },
   ]
   return { ...sideOf(name, cluster, dataOf, load), drivers, tpcc, sqlPort: tidb.port }
 }

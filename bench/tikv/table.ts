@@ -1,18 +1,11 @@
 import { median } from '../harness/figures.js'
-import { comparedIn, pairsOf, ratioOf, ratioText, type Pair, type Ratio } from '../harness/paired.js'
+import { comparedIn, pairsOf, ratioOf, ratioText, type Compared, type Ratio } from '../harness/paired.js'
 import type { Measurement } from '../harness/report.js'
 import { fixed, percent, tableOf, type Cells, type Table } from '../harness/section.js'
 import type { Usage } from '../harness/subject.js'
 
 export const figureNames = ['perSecond', 'p99', 'serverCpuUs', 'serverMib'] as const
 export type FigureName = (typeof figureNames)[number]
-
-/** The medians of both systems, and the median of the rounds' ratios of karst to TiKV. */
-export interface Compared {
-  readonly karst: number
-  readonly tikv: number
-  readonly ratio: Ratio
-}
 
 /** The medians of one system's rounds. */
 export type Disk = Pick<Usage, 'diskMib' | 'tableMib' | 'cachedShare'>
@@ -22,8 +15,6 @@ function diskOf(runs: readonly Measurement[]): Disk {
   const hasTables = runs[0]?.tableMib !== undefined
   return { diskMib: of('diskMib'), ...(hasTables && { tableMib: of('tableMib'), cachedShare: of('cachedShare') }) }
 }
-
-const disksOf = (pairs: readonly Pair[]): Disk[] => ([0, 1] as const).map(side => diskOf(pairs.map(both => both[side])))
 
 function diskCells(disks: readonly Disk[]): Cells {
   const each = (name: keyof Disk, text: (value: number) => string = fixed): string =>
@@ -37,12 +28,6 @@ function diskCells(disks: readonly Disk[]): Cells {
   }
 }
 
-const pairsWith = (other: string, measurements: readonly Measurement[]): Pair[] =>
-  pairsOf(
-    measurements.filter(one => one.system === 'karst'),
-    measurements.filter(one => one.system === other),
-  )
-
 /** One workload at one concurrency. */
 export interface Outcome extends Readonly<Record<FigureName, Compared>> {
   readonly title: string
@@ -51,30 +36,29 @@ export interface Outcome extends Readonly<Record<FigureName, Compared>> {
   readonly disks: readonly Disk[]
 }
 
-/** Only the rounds that both systems finished count. @returns undefined if there is none */
+/** Compares karst with the other system in `measurements`. Only the rounds that both finished count. @returns undefined if there is none */
 export function outcomeOf(title: string, measurements: readonly Measurement[]): Outcome | undefined {
-  const pairs = pairsWith('tikv', measurements)
+  const pairs = pairsOf(
+    measurements.filter(one => one.system === 'karst'),
+    measurements.filter(one => one.system !== 'karst'),
+  )
   if (pairs[0] === undefined) return undefined
-  const compare = (name: FigureName): Compared => {
-    const { karst, other, ratio } = comparedIn(pairs, name)
-    return { karst, tikv: other, ratio }
-  }
   return {
     title,
     inFlight: pairs[0][0].inFlight,
     rounds: pairs.length,
-    perSecond: compare('perSecond'),
-    p99: compare('p99'),
-    serverCpuUs: compare('serverCpuUs'),
-    serverMib: compare('serverMib'),
-    disks: disksOf(pairs),
+    perSecond: comparedIn(pairs, 'perSecond'),
+    p99: comparedIn(pairs, 'p99'),
+    serverCpuUs: comparedIn(pairs, 'serverCpuUs'),
+    serverMib: comparedIn(pairs, 'serverMib'),
+    disks: ([0, 1] as const).map(side => diskOf(pairs.map(both => both[side]))),
   }
 }
 
-const pair = ({ karst, tikv }: Compared, text: (value: number) => string = fixed): string =>
-  `${text(karst)} / ${text(tikv)}`
+const pair = ({ karst, other }: Compared, text: (value: number) => string = fixed): string =>
+  `${text(karst)} / ${text(other)}`
 
-/** A pair is karst / TiKV. The manual has the same table. */
+/** A pair is karst / the other system. The manual has the same table. */
 export const besideTableOf = (outcomes: readonly Outcome[]): Table =>
   tableOf(
     outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, serverMib, disks }) => ({
@@ -86,53 +70,6 @@ export const besideTableOf = (outcomes: readonly Outcome[]): Table =>
       'CPU µs/op': pair(serverCpuUs),
       'CPU ratio': ratioText(serverCpuUs.ratio),
       'Memory, MiB': pair(serverMib),
-      ...diskCells(disks),
-    })),
-  )
-
-type CheckoutFigure = 'perSecond' | 'p99' | 'serverCpuUs' | 'peakMib'
-
-/** One workload at one concurrency, against another checkout. */
-export interface CheckoutOutcome extends Readonly<Record<CheckoutFigure, ReturnType<typeof comparedIn>>> {
-  readonly title: string
-  readonly inFlight: number
-  readonly rounds: number
-  /** The highest peak of any round, for each side. */
-  readonly highestMib: readonly number[]
-  readonly disks: readonly Disk[]
-}
-
-/** As `outcomeOf`. */
-export function checkoutOutcomeOf(title: string, measurements: readonly Measurement[]): CheckoutOutcome | undefined {
-  const pairs = pairsWith('before', measurements)
-  if (pairs[0] === undefined) return undefined
-  return {
-    title,
-    inFlight: pairs[0][0].inFlight,
-    rounds: pairs.length,
-    perSecond: comparedIn(pairs, 'perSecond'),
-    p99: comparedIn(pairs, 'p99'),
-    serverCpuUs: comparedIn(pairs, 'serverCpuUs'),
-    peakMib: comparedIn(pairs, 'peakMib'),
-    highestMib: ([0, 1] as const).map(side => Math.max(...pairs.map(both => both[side].peakMib ?? NaN))),
-    disks: disksOf(pairs),
-  }
-}
-
-export const checkoutTableOf = (outcomes: readonly CheckoutOutcome[]): Table =>
-  tableOf(
-    outcomes.map(({ title, inFlight, perSecond, p99, serverCpuUs, peakMib, highestMib, disks }) => ({
-      Workload: title,
-      'In flight': String(inFlight),
-      'ops/s': `${rateText(perSecond.karst)} / ${rateText(perSecond.other)}`,
-      Ratio: ratioText(perSecond.ratio),
-      'p99, ms': `${latencyText(p99.karst)} / ${latencyText(p99.other)}`,
-      'p99 ratio': ratioText(p99.ratio),
-      'CPU µs/op': `${fixed(serverCpuUs.karst)} / ${fixed(serverCpuUs.other)}`,
-      'CPU ratio': ratioText(serverCpuUs.ratio),
-      'Peak memory, MiB': `${fixed(peakMib.karst)} / ${fixed(peakMib.other)}`,
-      'Peak ratio': ratioText(peakMib.ratio),
-      'Highest peak, MiB': highestMib.map(mib => fixed(mib)).join(' / '),
       ...diskCells(disks),
     })),
   )
@@ -160,7 +97,7 @@ export function aloneOutcomeOf(title: string, measurements: readonly Measurement
   }
 }
 
-export const rateText = (perSecond: number): string => fixed(perSecond, perSecond < 100 ? 1 : 0)
+const rateText = (perSecond: number): string => fixed(perSecond, perSecond < 100 ? 1 : 0)
 const latencyText = (ms: number): string => fixed(ms, ms < 10 ? 2 : 1)
 
 export const aloneTableOf = (outcomes: readonly AloneOutcome[]): Table =>

@@ -8,14 +8,14 @@ import { BenchError, succeeded } from '../harness/figures.js'
 import { untilQuiet } from '../harness/processes.js'
 import { say } from '../harness/progress.js'
 import { failedRuns, type Measurement } from '../harness/report.js'
-import { asTable, fixed, type Table } from '../harness/section.js'
+import { asTable, fixed } from '../harness/section.js'
 import type { Cell, RunSettings, System } from '../harness/subject.js'
 import { hasCommand } from '../harness/tools.js'
-import { baselineClient, statementClient } from '../sql/driver.js'
+import { baselineClient } from '../sql/driver.js'
 import { importTable, tableBytesOf, tableRowBytes } from '../sql/large-table.js'
-import { profileDuring, profilePathOf, type LoopSamples } from '../sql/loop-profile.js'
-import { buildGoLoader } from '../systems/go-load.js'
-import { keyBytes } from '../systems/grpc-system.js'
+import { findStatement } from '../sql/statements.js'
+import { keyBytes } from '../systems/go-client.js'
+import { buildGoProgram } from '../systems/go-load.js'
 import type { KarstCluster } from '../systems/karst-cluster.js'
 import { startTidb } from '../systems/tidb-system.js'
 import { usualCacheMib } from '../systems/tikv-cluster.js'
@@ -23,13 +23,14 @@ import { buildGoTpc, Tpcc } from '../systems/tpcc.js'
 import { isTxn, warmUpOperationsOf } from '../workloads/workloads.js'
 import { enterVariant, evictTables, newDisk, overwrite } from './large.js'
 import { spreadLeaders } from './leaders.js'
-import { allTikvRows, findTikvRow, largeDefaults, loadOf, type TikvRow } from './rows.js'
+import { profileDuring, profilePathOf } from './loop-profile.js'
+import { findTikvRow, largeDefaults, loadOf, tikvRows, type TikvRow } from './rows.js'
 import { settingsText, startServers, type Servers, type ServersPlan, type SystemName } from './servers.js'
-import { goSide, sqlSide, type Side } from './sides.js'
-import { watchUsage } from './usage.js'
+import { driverOf, goSide, sqlSide, type Side } from './sides.js'
+import { aloneOutcomeOf, aloneTableOf, besideTableOf, outcomeOf, type AloneOutcome, type Outcome } from './table.js'
+import { usageOf } from './usage.js'
 
-export interface TrialPlan<Outcome> {
-  readonly systems: readonly SystemName[]
+interface TrialPlan {
   /**
    * Whether the statements' baselines run too. Every system runs them, although only karst's are reported: a baseline leaves background
    * work behind, such as a new region and code to compile again, which the next round of the statement pays for.
@@ -37,9 +38,6 @@ export interface TrialPlan<Outcome> {
   readonly hasBaselines: boolean
   /** Whether each row has its default warm-up by count. */
   readonly countsWarmUp: boolean
-  /** @param measurements  of one row at one concurrency */
-  outcomesOf(row: TikvRow, measurements: readonly Measurement[]): readonly Outcome[]
-  tableOf(outcomes: readonly Outcome[]): Table
 }
 
 /** Each group of rows gets new clusters: raw keys and TiDB's cannot share one, and the statements change TiDB's settings. */
@@ -84,7 +82,7 @@ async function buildClients(rows: readonly TikvRow[], signal: AbortSignal): Prom
     throw new BenchError('the sysbench and statement rows need sysbench (Debian: sysbench)')
   if (rows.some(row => row.size === 'large') && !hasCommand('fincore'))
     throw new BenchError('the -large rows need fincore (Debian: util-linux-extra)')
-  if (clients.has('client-go')) await buildGoLoader(signal)
+  if (clients.has('client-go')) await buildGoProgram('load', signal)
   if (clients.has('go-tpc')) await buildGoTpc(signal)
   if (rows.some(row => row.client !== 'client-go')) await tidbProgram()
 }
@@ -106,29 +104,39 @@ async function onEach<T extends { readonly name: string }, Result>(
   })
 }
 
-export interface Profile extends LoopSamples {
-  readonly row: string
-  readonly inFlight: number
-  readonly system: string
-  /** A pattern for their paths. */
-  readonly files: string
+const isBaseline = ({ client }: Measurement): boolean => client === baselineClient
+
+/** Compares karst with the other system, and with the statement's baseline. @param all  the runs of one row at one concurrency */
+export function outcomesOf({ title, work }: TikvRow, all: readonly Measurement[]): Outcome[] {
+  const runs = all.filter(one => !isBaseline(one))
+  const own = all
+    .filter(one => one.system === 'karst')
+    .map(one => (isBaseline(one) ? { ...one, system: baselineClient } : one))
+  const baseline = findStatement(work.name)?.baseline
+  return [outcomeOf(title, runs), baseline && outcomeOf(`${title} / ${baseline.title}`, own)].filter(
+    one => one !== undefined,
+  )
 }
 
-export class Trial<Outcome> {
+export class Trial {
   readonly outcomes: Outcome[] = []
+  readonly alone: AloneOutcome[] = []
   readonly measurements: Measurement[] = []
   readonly problems: string[] = []
   /** What belongs beside the table: the changed settings, the size of the data and the elections. */
   readonly remarks = new Set<string>()
-  readonly profiles: Profile[] = []
 
   constructor(
     readonly bench: Bench,
-    readonly plan: TrialPlan<Outcome>,
+    readonly plan: TrialPlan = { hasBaselines: false, countsWarmUp: true },
   ) {}
 
   get #hasTikv(): boolean {
-    return this.plan.systems.includes('tikv')
+    return this.bench.options.vs === 'tikv'
+  }
+
+  get #systems(): readonly SystemName[] {
+    return this.bench.options.vs === undefined ? ['karst'] : ['karst', this.#hasTikv ? 'tikv' : 'before']
   }
 
   async run(names: readonly string[]): Promise<this> {
@@ -140,7 +148,7 @@ export class Trial<Outcome> {
       const named = all.filter(row => groupOf(row) === group)
       const [first] = named
       if (first === undefined || signal.aborted) continue
-      const rows = first.size === 'large' ? allTikvRows.filter(row => named.includes(row)) : named
+      const rows = first.size === 'large' ? tikvRows.filter(row => named.includes(row)) : named
       await scoped(this.#benchOf(first), async inner => {
         const disk = rows.some(row => row.variant === 'disk') ? newDisk(inner) : undefined
         const sides = await this.#start(inner, first, disk)
@@ -186,13 +194,13 @@ export class Trial<Outcome> {
       cacheMib: this.#cacheMibOf(row),
     }
     const all: Servers[] = []
-    for (const name of this.plan.systems) all.push(await startServers(bench, name, plan))
+    for (const name of this.#systems) all.push(await startServers(bench, name, plan))
     for (const { name, settings } of all) this.#remarkOnSettings(name, row, settings)
     return await onEach(`${row.name}: starting`, all, async servers => ({
       ...(await this.#sideOf(bench, servers, row)),
       servers,
       isPrecompiled: servers.name === 'tikv',
-      watch: () => watchUsage(servers.cluster.pids, servers.storeFolders, row.size === 'large'),
+      usage: () => usageOf(servers.cluster.pids, servers.storeFolders, row.size === 'large'),
     }))
   }
 
@@ -220,7 +228,7 @@ export class Trial<Outcome> {
     const { records, valueBytes, minutes } = bench.options
     const row = rows[0]!
     await onEach(`${row.name}: loading`, sides, async side => {
-      for (const { work } of rows) await side.prepare({ work, inFlight: 1, rate: 0 }, settingsOf(bench))
+      for (const { work } of rows) await side.prepare({ work, inFlight: 1 }, settingsOf(bench))
     })
     await onEach(`${row.name}: overwriting for ${minutes} minutes`, sides, side => overwrite(bench, rows, side))
     const { sqlPort } = sides[0]!
@@ -236,17 +244,15 @@ export class Trial<Outcome> {
 
   async #profile(row: TikvRow, side: Side, karst: KarstCluster, cell: Cell, settings: RunSettings): Promise<void> {
     const { storePids, processes } = karst
-    const driver = side.drivers.find(one => one.skips(cell) === undefined)!
+    const driver = driverOf(side, cell)
     await driver.prepare?.(cell, settings)
-    const samples = await profileDuring(storePids, processes.folder, async () =>
-      succeeded(await driver.run(cell, settings)),
-    )
+    await profileDuring(storePids, processes.folder, async () => succeeded(await driver.run(cell, settings)))
     const folder = resolve(this.bench.options.dir, 'profiles')
-    const pathOf = (store: number | '*'): string =>
+    const pathOf = (store: number): string =>
       join(folder, `${row.name}-${cell.inFlight}-${side.name}-${store}.cpuprofile`)
     mkdirSync(folder, { recursive: true })
     for (const [at, pid] of storePids.entries()) copyFileSync(profilePathOf(processes.folder, pid), pathOf(at))
-    this.profiles.push({ row: row.name, inFlight: cell.inFlight, system: side.name, ...samples, files: pathOf('*') })
+    this.remarks.add(`The profiles are in ${folder}`)
   }
 
   async #untilOthersAreQuiet(row: TikvRow, next: System, systems: readonly System[]): Promise<void> {
@@ -269,10 +275,22 @@ export class Trial<Outcome> {
     }
   }
 
+  /** @param all  the runs of one row at one concurrency */
+  #record(row: TikvRow, all: readonly Measurement[]): void {
+    const outcomes = outcomesOf(row, all)
+    const runs = all.filter(one => !isBaseline(one))
+    const alone = this.#systems.length === 1 && runs.length > 0 ? [aloneOutcomeOf(row.title, runs)] : []
+    this.outcomes.push(...outcomes)
+    this.alone.push(...alone)
+    // A forced exit skips the final report, so each row is also printed as it finishes.
+    for (const table of [aloneTableOf(alone), besideTableOf(outcomes)])
+      if (table.rows.length > 0) process.stderr.write(`${asTable(table)}\n`)
+  }
+
   async #compare(row: TikvRow, systems: readonly Contender[]): Promise<void> {
     const bench = this.#benchOf(row)
     const [{ options, signal }, settings] = [bench, settingsOf(bench)]
-    const cells = options.inFlight.map(inFlight => ({ work: row.work, inFlight, rate: 0 }))
+    const cells = options.inFlight.map(inFlight => ({ work: row.work, inFlight }))
     await onEach(`${row.name}: loading`, systems, side => side.prepare(cells[0]!, settings))
     const usualCount = this.plan.countsWarmUp ? (row.warmUpOperations ?? warmUpOperationsOf(row.work, settings)) : 0
     const isSpread = row.size === 'spread'
@@ -290,22 +308,14 @@ export class Trial<Outcome> {
         last = next
         if (row.variant === 'evicted') evictTables(systems.find(one => one === next)!.servers)
       },
-      clients: ['Go', 'sysbench', 'go-tpc', statementClient, baselineClient],
     })
     this.measurements.push(...measurements)
     const sizes = { spread: `${fixed(options.regions)} regions`, large: `${fixed(options.records)} rows` }
     const title = row.size === undefined ? row.title : `${row.title}, ${sizes[row.size]}`
-    const outcomes = options.inFlight.flatMap(inFlight =>
-      this.plan.outcomesOf(
-        { ...row, title },
-        measurements.filter(one => one.inFlight === inFlight),
-      ),
-    )
-    this.outcomes.push(...outcomes)
-    // A forced exit skips the final report, so each row is also printed as it finishes.
-    if (outcomes.length > 0)
-      process.stderr.write(`${asTable(this.plan.tableOf(outcomes))}
-`)
+    for (const inFlight of options.inFlight) {
+      const runs = measurements.filter(one => one.inFlight === inFlight)
+      this.#record({ ...row, title }, runs)
+    }
     this.problems.push(...notes, ...failedRuns(measurements))
     await remarkOnElections?.()
     // The profiler costs CPU time, so it gets its own run after the rounds.

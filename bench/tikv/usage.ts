@@ -1,10 +1,9 @@
 /** The memory and disk of a cluster's servers. */
 import { spawnSync } from 'node:child_process'
-import { lstatSync, readdirSync, writeFileSync } from 'node:fs'
+import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { BenchError, sumOf } from '../harness/figures.js'
-import { residentMib } from '../harness/resident-memory.js'
-import { residentBytes } from '../harness/processes.js'
+import { residentMib } from '../harness/processes.js'
 import type { Usage } from '../harness/subject.js'
 
 const pathsIn = (folders: readonly string[]): string[] =>
@@ -24,28 +23,10 @@ function cachedShareOf(paths: readonly string[]): number {
   return sumOf(files.map(file => Math.min(...file))) / sumOf(files.map(([, size]) => size!))
 }
 
-function resetPeak(pid: number): void {
-  try {
-    writeFileSync(`/proc/${pid}/clear_refs`, '5')
-  } catch (error) {
-    throw new BenchError(`cannot reset the peak memory of process ${pid}: ${(error as Error).message}`)
-  }
-}
-
-/**
- * @param hasTables  whether to report on the table files, which both systems keep in `db`
- * @returns what reports the usage since this call
- */
-export function watchUsage(pids: readonly number[], storeFolders: readonly string[], hasTables: boolean): () => Usage {
-  for (const pid of pids) resetPeak(pid)
-  return () => {
-    const usage = {
-      serverMib: sumOf(pids.map(residentMib)),
-      peakMib: sumOf(pids.map(pid => residentBytes(pid, 'VmHWM'))) / 2 ** 20,
-      diskMib: allocatedMib(pathsIn(storeFolders)),
-    }
-    if (!hasTables) return usage
-    const tables = pathsIn(storeFolders.map(folder => join(folder, 'db'))).filter(path => path.endsWith('.sst'))
-    return { ...usage, tableMib: allocatedMib(tables), cachedShare: cachedShareOf(tables) }
-  }
+/** @param hasTables  whether to report on the table files, which both systems keep in `db` */
+export function usageOf(pids: readonly number[], storeFolders: readonly string[], hasTables: boolean): Usage {
+  const usage = { serverMib: sumOf(pids.map(residentMib)), diskMib: allocatedMib(pathsIn(storeFolders)) }
+  if (!hasTables) return usage
+  const tables = pathsIn(storeFolders.map(folder => join(folder, 'db'))).filter(path => path.endsWith('.sst'))
+  return { ...usage, tableMib: allocatedMib(tables), cachedShare: cachedShareOf(tables) }
 }

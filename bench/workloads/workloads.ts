@@ -8,18 +8,16 @@ export type Operation =
   | TxnOperation
 
 /**
- * One transaction over some keys. `update` reads and writes all, `write` only writes, and `read` only reads. `derive` reads all but the
+ * One transaction over some keys. `update` reads and writes all, and `write` only writes. `derive` reads all but the
  * last, and writes that. `point` is client-go's get of one key.
  */
 export interface TxnOperation {
   readonly kind: 'txn'
-  readonly does: 'update' | 'write' | 'read' | 'derive' | 'point'
+  readonly does: 'update' | 'write' | 'derive' | 'point'
   readonly keys: readonly string[]
   /** What the stores are asked to grant. */
-  readonly commit?: CommitOptions
+  readonly commit?: Pick<TxnOptions, 'onePc'>
 }
-
-export type CommitOptions = Pick<TxnOptions, 'asyncCommit' | 'onePc'>
 
 export interface Workload {
   readonly name: string
@@ -122,7 +120,6 @@ export const workloads: readonly Workload[] = [
     about: 'transactions that read and write 10 keys, spread over the regions',
     make: txns('update', spread(10)),
   },
-  { name: 'txn-read', about: 'snapshot reads of 10 keys, spread over the regions', make: txns('read', spread(10)) },
   {
     name: 'derive-3',
     about: 'transactions that read 2 adjacent keys and write a third; see --vs snapshot',

@@ -42,20 +42,20 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/feed starts its own clusters and clients/, 'feed', '--pd', '127.0.0.1:1'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '0'],
     [/whole number from 1 to 4,096/, 'put', '--in-flight', '1,x'],
-    [/above 0, up to/, 'put', '--rate', '-5'],
+    [/above 0, up to/, 'put', '--seconds', '-5'],
     [/above 0, up to/, 'put', '--seconds', ''],
     [/bytes from 8 to/, 'put', '--value-bytes', '4'],
     [/bytes from 8 to/, 'put', '--value-bytes', '1g'],
     [/tikv, postgres, tls, snapshot, or the folder of another checkout/, 'put', '--vs', 'redis'],
     [/host:port of a PD member/, 'put', '--pd', 'localhost'],
-    [/typescript or go/, 'put', '--client', 'java'],
+    [/choices are typescript, go/, 'overload', '--open-loop', '--client', 'light'],
+    [/for client-go, run karst bench client-go/, 'put', '--client', 'go'],
     [/failover cannot be combined with other workloads/, 'failover', 'put'],
-    [/unknown row put; choose from pd-restart/, 'geo', 'put'],
+    [/unknown row put; choose from karst client-go tidb/, 'geo', 'put'],
     [/unknown row put; choose from import gc/, 'shape', 'put'],
     [/shape needs --mib 120 or more, not 119/, 'shape', '--mib', '119'],
     [/unknown row import; choose from gc jobs/, 'shape', 'full', 'import'],
     [/shape miniature needs --regions 40 or more, not 39/, 'shape', 'miniature', '--regions', '39'],
-    [/--keep needs shape full/, 'shape', '--keep'],
     [/--short needs --vs tikv or client-go or sql/, 'put', '--short'],
     [/shape starts its own clusters and clients; remove --set/, 'shape', '--set', 'a=b'],
     [/starts its own clusters and clients; remove --pd/, 'failover', '--pd', '127.0.0.1:1'],
@@ -64,23 +64,20 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/bin has no executable pd-server or tikv-server/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/unknown row put; choose from point-select .* tpcc point range/, 'sql', 'put'],
     [/sql takes only a checkout as --vs/, 'sql', '--vs', 'tls'],
-    [/sql starts its own clusters/, 'sql', '--rate', '5'],
+    [/sql starts its own clusters/, 'sql', '--pd', '127.0.0.1:1'],
     [/the row index needs --records 1000 or more, not 9/, 'sql', 'index', '--records', '9'],
     [/unknown row tpcc; choose from put get .* txn-2-spread get-large .* get-evicted-large$/m, 'client-go', 'tpcc'],
-    [/client-go starts its own clusters and clients/, 'client-go', '--rate', '5'],
+    [/client-go starts its own clusters and clients/, 'client-go', '--pd', '127.0.0.1:1'],
     [/client-go takes only a checkout as --vs/, 'client-go', '--vs', 'tls'],
     [/--cache-mib needs --vs tikv or client-go or sql/, 'put', '--cache-mib', '8'],
     [/whole number from 2 to/, 'client-go', '--cache-mib', '1'],
     [/the -large rows take at most --mib 20000, not 30000/, 'client-go', 'get-large', '--mib', '30000'],
     [/--warm-up-ops needs a workload or --vs tikv or client-go or sql/, 'failover', '--warm-up-ops', '5'],
     [/whole number from 0 to 100,000,000/, 'put', '--warm-up-ops', '0.5'],
-    [/--svg needs --vs tikv/, 'put', '--svg', 'a.svg'],
-    [/--scale-out needs --svg/, 'put', '--scale-out', 'a.json'],
     [/--stores needs scale-out/, 'put', '--stores', '3'],
     [/whole number from 3 to 192/, 'scale-out', '--stores', '3,2'],
     [/unknown part scan; choose from fit check put get txn/, 'scale-out', 'scan'],
     [/--charges replaces the part fit/, 'scale-out', 'fit', '--charges', 'a.json'],
-    [/chart needs one --json file/, 'chart', '--svg', 'a.svg'],
     [/unknown row scan; choose from put get/, 'scan', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/unknown row failover/, 'failover', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/--vs tikv uses client-go/, 'put', '--vs', 'tikv', '--tikv-dir', 'bin', '--client', 'typescript'],
@@ -98,7 +95,6 @@ t.test('invalid usage is reported before anything starts', async t => {
     [/bin has no executable pd-server/, 'overload', '--open-loop', 'put', '--vs', 'tikv', '--tikv-dir', 'bin'],
     [/--open-loop needs overload --open-loop/, 'put', '--open-loop'],
     [/--deadlines needs client-go/, 'overload', '--open-loop', '--deadlines', '--client', 'typescript'],
-    [/either go or typescript/, 'overload', '--open-loop', '--client', 'go,typescript'],
     [/a workload takes only tls or snapshot as --vs/, 'put', '--vs', 'postgres'],
     [/failover starts its own clusters and clients; remove --vs/, 'failover', '--vs', 'tls'],
     [/overload needs --open-loop/, 'overload'],
@@ -149,7 +145,7 @@ t.test('every option is in the help of some scenario', async t => {
 
 t.test('each name selects its scenario', async t => {
   const names =
-    'failover regions pd scale sustained coprocessor coprocessor-gets micro soak chart targets scale-out bulk feed geo shape sql client-go'
+    'failover regions pd scale sustained coprocessor coprocessor-gets micro soak targets scale-out bulk feed geo shape sql client-go'
   const chosen = (line: string): Choice => choose(line.split(' '), {} as BenchOptions)
   const others = names
     .split(' ')
@@ -164,6 +160,5 @@ t.test('each name selects its scenario', async t => {
 t.test('options are parsed', async t => {
   t.same(parse.inFlight('1,64, 256'), [1, 64, 256])
   t.equal(parse.valueBytes('4k'), 4_096)
-  t.same(parse.client('typescript,go'), ['TypeScript', 'Go'])
   t.same(parse.address('a:1,b:2'), ['a:1', 'b:2'])
 })

@@ -27,7 +27,7 @@ const writes = (json: object) => async (path: string) => writeFileSync(path, JSO
 
 const measured = (system: string, operations: number): Measurement => ({
   ...figuresOf(Uint32Array.of(1_500, 20_000), { operations, failed: 0, seconds: 1, cpuSeconds: 0 }),
-  ...{ system, client: 'Go', sharing: 'go', work: 'put', inFlight: 64, rate: 0, round: 1 },
+  ...{ system, client: 'Go', work: 'put', inFlight: 64, round: 1 },
   serverCpuUs: 1e6 / operations,
   serverMib: 1_200,
   diskMib: 70,
@@ -76,7 +76,7 @@ t.test('every figure has its markers in the manual, and makes its table', async 
   const outage = { firstMs: 1, allMs: 2_500, regions: 3_300 }
   const cost: RegionCost = { regions: 10_000, idle, idleAfterRestart: idle.slice(0, 2), outage, restartMs: 9_000 }
   const rounds = [measured('karst', 4_000), measured('tikv', 2_000)]
-  const alone = { outcomes: [aloneOutcomeOf('client-go put, TLS', rounds.slice(0, 1))] }
+  const alone = { alone: [aloneOutcomeOf('client-go put, TLS', rounds.slice(0, 1))] }
   const compared = { peer: 'TiKV 8.0.0', subject: 'the subject', outcomes: [outcomeOf('client-go put', rounds)] }
   const onFiles = rounds.map(one => ({ ...one, tableMib: 60, cachedShare: 0.5 }))
   const large = { outcomes: [outcomeOf('client-go scan', onFiles)], remarks: ['It has 109 times its caches'] }

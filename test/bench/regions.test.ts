@@ -13,7 +13,6 @@ const resultsOf = (...rounds: readonly Round[]): SpreadResults => ({
   regions: 300,
   settings: ['a=b'],
   loads: [{ part: 'spread', work: 'put', rounds }],
-  idle: [],
 })
 
 t.test('rates are compared within each round', async t => {

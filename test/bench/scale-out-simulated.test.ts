@@ -23,7 +23,6 @@ import { measureLoad, sustainedRate } from '../../bench/scale-out/simulated/load
 import { chargesSection, verdictOf, type SimulatedResults } from '../../bench/scale-out/simulated/report.js'
 import { readCharges, runSimulated, storeConfigOf } from '../../bench/scale-out/simulated/run.js'
 import { VirtualCore } from '../../bench/scale-out/simulated/virtual-core.js'
-import { readCurves } from '../../bench/tikv/chart-files.js'
 
 /** Several times what a real store takes, so that few operations saturate it. */
 const charges: Charges = {
@@ -43,7 +42,7 @@ const charges: Charges = {
 const isNear = (value: number, expected: number, share: number): boolean => Math.abs(value / expected - 1) <= share
 const newCluster = (stores: number): SimulatedCluster =>
   new SimulatedCluster(
-    { stores, nodes: 3, clients: 3, charges, keyspace: 1, seed: 1, config: storeConfigOf([]) },
+    { stores, clients: 3, charges, keyspace: 1, seed: 1, config: storeConfigOf([]) },
     new AbortController().signal,
   )
 
@@ -75,7 +74,7 @@ t.test('the check reports the worst error of each size', async t => {
     stores,
   })
   const check = [slower(1.25, 3), slower(1, 12), slower(2, 12)]
-  const { notes } = chargesSection({ method: 'simulated', nodes: 3, charges, fit: [], check, rows: [] })
+  const { notes } = chargesSection({ charges, fit: [], check, rows: [] })
   t.match(notes[2], /^On 3 real stores .* 20% on average, and at most 20% \(aim: 25%\): met/)
   t.match(notes[3], /^On 12 real stores .* 25% on average, and at most 50% \(aim: 25%\): MISSED/)
 })
@@ -181,13 +180,12 @@ t.test('the command says that it is simulated, and keeps the finished rows when 
     t.match(text, words)
   t.match(text, /independent triples/)
   t.match(text, /On 3 real stores that were not used for the fit/, 'the saved check stays with its charges')
-  const { method, rows } = JSON.parse(readFileSync(json, 'utf8')) as SimulatedResults
+  const { rows } = JSON.parse(readFileSync(json, 'utf8')) as SimulatedResults
   const row = rows[0]!
   const size = rows[0]!.sizes[0]!
-  t.strictSame([method, row.sizes.length, size.failed], ['simulated', 1, 0])
+  t.strictSame([row.sizes.length, size.failed], [1, 0])
   t.ok(size.pdShare > 0 && size.timestamps >= 1, 'PD is charged for the timestamps')
   t.strictSame(readCharges(json).charges, charges)
-  t.match(readCurves(json), [{ isSimulated: true, points: [{ stores: 3 }] }])
 
   const even = {
     ...size,

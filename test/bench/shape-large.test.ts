@@ -8,7 +8,7 @@ import { folder, program } from '../cli/kit.js'
 import { isLong } from '../long.js'
 
 /** Runs the command, and asserts that the measures with these names are met. */
-function run(t: Test, dir: string, args: readonly string[], names: readonly RegExp[]): string {
+function run(t: Test, dir: string, args: readonly string[], names: readonly RegExp[]): void {
   const json = join(folder(t), 'figures.json')
   const command = [program, 'bench', 'shape', ...args, '--dir', dir, '--json', json]
   const { stderr } = spawnSync(process.execPath, command, { encoding: 'utf8' })
@@ -19,7 +19,6 @@ function run(t: Test, dir: string, args: readonly string[], names: readonly RegE
     const found = results.filter(result => name.test(result.name))
     t.ok(found.length > 0 && found.every(isMet), String(name), { stderr })
   }
-  return stderr
 }
 
 const passes = ['consistency check', 'backup', 'scan'].map(job => new RegExp(`^txn ${job}`))
@@ -40,10 +39,7 @@ if (isLong) {
     run(t, folder(t), ['miniature', '--regions', '400', '--seconds', '1'], [/^small writes/, /event loop/])
   })
 
-  t.test('a kept load serves a second run, although the first has moved a replica', async t => {
-    const dir = folder(t)
-    const args = ['full', 'move', '--mib', '8', '--keep']
-    t.match(run(t, dir, args, [/^Raft snapshot/, /^a replica that leaves/]), /loaded/)
-    t.notMatch(run(t, dir, args, [/^Raft snapshot/, /^a replica that leaves/]), /loaded/)
+  t.test('a full store sends a replica, and frees its space', async t => {
+    run(t, folder(t), ['full', 'move', '--mib', '8'], [/^Raft snapshot/, /^a replica that leaves/])
   })
 }

@@ -1,4 +1,4 @@
-// The real thing, small: a cluster of processes, every client, a report. Figures are not judged, only that they are true.
+// The real thing, small: a cluster of processes, a client, a report. Figures are not judged, only that they are true.
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -69,8 +69,8 @@ t.test('karst bench: the client does what it counts', { timeout: (secondsMax + 2
     ['put', 'get'],
   )
   for (const row of out.summary) {
-    t.ok(row.perSecond > 0 && row.p50 > 0 && row.p50 <= row.p99, `${row.work} ${row.system} ${row.client}`)
-    t.equal(row.failed, 0, `${row.client}: ${row.firstError ?? ''}`)
+    t.ok(row.perSecond > 0 && row.p50 > 0 && row.p50 <= row.p99, `${row.work} ${row.system}`)
+    t.equal(row.failed, 0, out.notes.join('\n'))
     t.ok(row.serverCpuUs > 0)
   }
   t.notOk(
@@ -89,7 +89,7 @@ t.test('PD takes modelled stores', { timeout: secondsMax * 1_000 }, async t => {
   })
   t.match(await karst('bench', 'pd', '--regions', String(rounds(1_000, 10_000)), '--seconds', '1', '--dir', dir), {
     code: 0,
-    said: /replicas repaired +[1-9].*to scheduling +\d+.*idle stores/s,
+    said: /replicas repaired +[1-9].*to scheduling +\d+/s,
   })
 })
 

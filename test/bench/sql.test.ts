@@ -2,7 +2,9 @@ import t from 'tap'
 import type { Measurement } from '../../bench/harness/report.js'
 import { csvOf } from '../../bench/sql/large-table.js'
 import { findStatement, statements } from '../../bench/sql/statements.js'
-import { sqlOutcomesOf, sqlTableOf } from '../../bench/sql/table.js'
+import { findTikvRow } from '../../bench/tikv/rows.js'
+import { besideTableOf } from '../../bench/tikv/table.js'
+import { outcomesOf } from '../../bench/tikv/trial.js'
 import { Rng } from '../../bench/workloads/rng.js'
 
 const measured = (system: string, client: string, round: number, serverCpuUs: number): Measurement => ({
@@ -10,12 +12,9 @@ const measured = (system: string, client: string, round: number, serverCpuUs: nu
   client,
   round,
   serverCpuUs,
-  loopCpuUs: 100,
   serverMib: 500,
-  sharing: 'separate',
   work: 'queue',
   inFlight: 1,
-  rate: 0,
   operations: 200,
   perSecond: 200,
   failed: 0,
@@ -36,13 +35,12 @@ t.test('a statement is compared with the other checkout and with its baseline, r
     measured('karst', 'baseline', 2, 300),
   ]
   const rowsOf = (runs: Measurement[]): string[] =>
-    sqlTableOf(sqlOutcomesOf('queue', runs)).rows.map(row => row.join('|'))
-  const same = '100 / 100|1.00 (1.00–1.00)|200 / 200|500 / 500'
+    besideTableOf(outcomesOf(findTikvRow('queue')!, runs)).rows.map(row => [row[0], ...row.slice(5, 7)].join('|'))
   t.same(rowsOf([...own, ...others]), [
-    `queue|1|before|600 / 1,200|0.50 (0.50–0.50)|${same}`,
-    `queue|1|a new table|900 / 300|3.00 (3.00–3.00)|${same}`,
+    'queue behind deleted rows|600 / 1,200|0.50 (0.50–0.50)',
+    'queue behind deleted rows / a new table|900 / 300|3.00 (3.00–3.00)',
   ])
-  t.same(rowsOf(own), ['queue|1|–|600|–|100|–|200|500'])
+  t.same(rowsOf(own), [])
   t.same(rowsOf(others), [])
 })
 

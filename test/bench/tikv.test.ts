@@ -1,27 +1,25 @@
-import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { drawChart } from '../../bench/figures/chart.js'
 import type { Bench } from '../../bench/harness/bench.js'
 import { folder } from '../../bench/harness/cli-service.js'
 import type { Measurement } from '../../bench/harness/report.js'
 import type { Driver } from '../../bench/harness/subject.js'
 import { hasCommand } from '../../bench/harness/tools.js'
 import { trendsOf, type Sample } from '../../bench/soak/level.js'
+import { prefixOf } from '../../bench/systems/go-client.js'
 import { drawOperations } from '../../bench/systems/go-load.js'
-import { prefixOf } from '../../bench/systems/grpc-system.js'
 import { readSysbench } from '../../bench/systems/tidb-system.js'
 import { readCheck, readNewOrders } from '../../bench/systems/tpcc.js'
-import { redraw } from '../../bench/tikv/chart-files.js'
 import { overwrite } from '../../bench/tikv/large.js'
 import { evenOut } from '../../bench/tikv/leaders.js'
 import { findTikvRow, loadOf } from '../../bench/tikv/rows.js'
 import { cacheSettings } from '../../bench/tikv/servers.js'
 import type { Side } from '../../bench/tikv/sides.js'
-import { besideTableOf, checkoutOutcomeOf, checkoutTableOf, outcomeOf } from '../../bench/tikv/table.js'
-import { watchUsage } from '../../bench/tikv/usage.js'
+import { besideTableOf, outcomeOf } from '../../bench/tikv/table.js'
+import { usageOf } from '../../bench/tikv/usage.js'
 import { keyDigits, type TxnOperation } from '../../bench/workloads/workloads.js'
 
 const measured = (system: string, round: number, perSecond: number): Measurement => ({
@@ -29,10 +27,8 @@ const measured = (system: string, round: number, perSecond: number): Measurement
   round,
   perSecond,
   client: 'Go',
-  sharing: 'go',
   work: 'put',
   inFlight: 64,
-  rate: 0,
   operations: perSecond,
   failed: 0,
   seconds: 1,
@@ -72,23 +68,6 @@ t.test('a row compares the rounds that both systems finished', async t => {
   t.equal(outcomeOf('put', [rounds[0]!]), undefined)
 })
 
-t.test('against a checkout, a row has the ratios of p99, CPU time and peak memory', async t => {
-  const runs = rounds.map(one =>
-    one.system === 'karst'
-      ? { ...one, peakMib: 100 * one.round, serverCpuUs: 40 }
-      : { ...one, peakMib: 400, system: 'before' },
-  )
-  const { heads, rows } = checkoutTableOf([checkoutOutcomeOf('put', runs)!])
-  t.has(Object.fromEntries(heads.map((head, at) => [head, rows[0]![at]])), {
-    'p99 ratio': '0.50 (0.50–0.50)',
-    'CPU ratio': '0.80 (0.80–0.80)',
-    'Peak memory, MiB': '150 / 400',
-    'Peak ratio': '0.38 (0.25–0.50)',
-    'Highest peak, MiB': '200 / 400',
-  })
-  t.equal(checkoutOutcomeOf('put', rounds), undefined)
-})
-
 t.test("karst's caches together get the memory of TiKV's block cache", async t => {
   const mibOf = (cacheMib: number): number[] => cacheSettings(cacheMib).map(text => parseInt(text.split('=')[1]!))
   t.same([2, 8, 1_024].map(mibOf), [
@@ -99,7 +78,7 @@ t.test("karst's caches together get the memory of TiKV's block cache", async t =
 })
 
 t.test(
-  'the disk is the allocated space, and the peak is that of the run',
+  'the disk is the allocated space, and the tables are those in the folder db',
   { skip: !hasCommand('fincore') },
   async t => {
     const store = folder(t)
@@ -107,26 +86,9 @@ t.test(
     for (const [name, mib] of Object.entries({ 'db/1.sst': 1, 'db/2.log': 2, 'staged.sst': 4, 'db/hole.sst': 0 }))
       writeFileSync(join(store, name), randomBytes(mib << 20), { flush: true })
     truncateSync(join(store, 'db/hole.sst'), 3 << 20)
-    const code = `process.on('message', () => {
-    Buffer.alloc(200 << 20, 1)
-    const timer = setInterval(() => {
-      gc()
-      if (process.memoryUsage.rss() < 150 << 20) process.send('freed', () => clearInterval(timer))
-    }, 20)
-  })`
-    const child = spawn(process.execPath, ['--expose-gc', '-e', code], {
-      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-    })
-    t.teardown(() => void child.kill())
-    const usage = watchUsage([child.pid!], [store], true)
-    child.send('allocate')
-    await once(child, 'message')
-    const { diskMib, tableMib, cachedShare, peakMib, serverMib } = usage()
+    const { diskMib, tableMib, cachedShare } = usageOf([process.pid], [store], true)
     t.same([Math.round(diskMib), Math.round(tableMib!), cachedShare], [7, 1, 0.25])
-    t.ok(peakMib > 200 && serverMib < 150, `${peakMib} and ${serverMib} MiB`)
-    const next = watchUsage([child.pid!], [store], false)()
-    t.ok(next.peakMib < 150, `${next.peakMib} MiB`)
-    t.equal(next.tableMib, undefined)
+    t.equal(usageOf([process.pid], [store], false).tableMib, undefined)
   },
 )
 
@@ -144,7 +106,7 @@ t.test('a run on many records has more operations than a client can finish', asy
   const { work, scanRows } = findTikvRow('scan-large')!
   const settings = { records: 3_000_000, seconds: 2, seed: 1, scanRows: scanRows! }
   const run = { ...settings, valueBytes: 8, stamp: '', signal: new AbortController().signal }
-  const operations = drawOperations({ work, inFlight: 1, rate: 0 }, run)
+  const operations = drawOperations({ work, inFlight: 1 }, run)
   t.has(operations[0], { does: 'scan', rows: 20 })
   t.ok(new Set(operations.map(({ keys }) => keys[0])).size > 110_000)
 })
@@ -152,7 +114,6 @@ t.test('a run on many records has more operations than a client can finish', asy
 t.test('the large rows overwrite each kind of their keys, in slices', async t => {
   const runs: string[] = []
   const driver: Partial<Driver> = {
-    skips: () => undefined,
     run: async (cell, settings) => {
       const { does, keys } = drawOperations(cell, settings)[0]!
       runs.push(`${does} ${keys.length} for ${settings.seconds}`)
@@ -191,31 +152,9 @@ t.test('a spread transaction stays in one region', async t => {
   t.ok(new Set(drawn.flat()).size > 1_700)
 })
 
-t.test('the chart draws saved results, and escapes their text', async t => {
-  const dir = folder(t)
-  const save = (name: string, json: unknown): string => {
-    writeFileSync(join(dir, name), JSON.stringify(json))
-    return join(dir, name)
-  }
-  const size = (stores: number, perSecond: number): object => ({
-    stores,
-    windows: [{ perSecond, storeShares: [1], idleShare: 0.5 }],
-  })
-  const comparison = save('tikv.json', { subject: 'TiKV <b>', outcomes: [outcomeOf('put & "get"', rounds)] })
-  const scaleOut = save('scale.json', {
-    cap: { share: 0.08 },
-    rows: [{ row: { about: '<puts>' }, sizes: [size(3, 100), size(12, 350)] }],
-  })
-  const path = join(dir, 'new/chart.svg')
-  redraw(comparison, scaleOut, path)
-  const svg = readFileSync(path, 'utf8')
-  for (const words of [
-    'TiKV &#60;b&#62;',
-    'put &#38; &#34;get&#34;, 64 in flight',
-    '3.50× &#60;puts&#62;<',
-    '0.08 of a core',
-  ])
-    t.ok(svg.includes(words), words)
+t.test('the chart draws the ratios, and escapes their text', async t => {
+  const svg = drawChart({ subject: 'TiKV <b>', outcomes: [outcomeOf('put & "get"', rounds)!] })
+  for (const words of ['TiKV &#60;b&#62;', 'put &#38; &#34;get&#34;, 64 in flight']) t.ok(svg.includes(words), words)
   t.notMatch(svg, /NaN|undefined|Infinity/)
   const bars = [...svg.matchAll(/<rect x=[^>]*fill="(#\w+)"><\/rect>\n<text[^>]*>([\d.]+)</g)].map(
     ([, fill, ratio]) => `${ratio} ${fill}`,
@@ -225,17 +164,6 @@ t.test('the chart draws saved results, and escapes their text', async t => {
     ['2.00 #0b6fb8', '0.50 #0b6fb8', '1.00 #8c959f', '1.50 #d1600a'],
     'more throughput and less latency win, more memory loses',
   )
-  redraw(undefined, scaleOut, path)
-  t.match(readFileSync(path, 'utf8'), /^(?!.*TiKV).*3\.50×/s, 'the curve alone')
-  t.throws(() => {
-    redraw(scaleOut, undefined, path)
-  }, /cannot draw .*scale.json.*--vs tikv --json/)
-  t.throws(() => {
-    redraw(comparison, comparison, path)
-  }, /cannot draw .*tikv.json.*scale-out --json/)
-  t.throws(() => {
-    redraw(comparison, save('empty.json', { rows: [] }), path)
-  }, /it has no rows/)
 })
 
 t.test('the output of sysbench is read', async t => {

@@ -23,8 +23,6 @@ async function compare(
       drivers: [
         {
           client: 'fake',
-          sharing: 'shared',
-          skips: () => undefined,
           run: async ({ inFlight }, { seconds }) => {
             if (seconds !== roundSeconds) warmUps.push(`${perSecond}/s ×${inFlight}: ${seconds}`)
             if (perSecond === 0) throw new BenchError('down')
@@ -35,8 +33,8 @@ async function compare(
       serverPids: () => [],
     }),
   )
-  const cells = [1, 64].map(inFlight => ({ work: findWorkload('put')!, inFlight, rate: 0 }))
-  const plan = { cells, systems, rounds, seconds: roundSeconds, warmUpSeconds: 0, clients: [] }
+  const cells = [1, 64].map(inFlight => ({ work: findWorkload('put')!, inFlight }))
+  const plan = { cells, systems, rounds, seconds: roundSeconds, warmUpSeconds: 0 }
   const comparison = new Comparison(
     { ...plan, warmUpCount: () => ({ operations, isDefault }) },
     { ...settings, seconds: 0, stamp: '', signal: new AbortController().signal },
@@ -105,8 +103,6 @@ t.test('a turn may have several rounds, and a precompiled system has no warm-up 
       drivers: [
         {
           client: 'fake',
-          sharing: 'shared',
-          skips: () => undefined,
           run: async (_cell, { seconds }) => {
             log.push(name)
             return figuresOf(new Uint32Array(), { operations: 10, failed: 0, seconds, cpuSeconds: 0 })
@@ -117,7 +113,7 @@ t.test('a turn may have several rounds, and a precompiled system has no warm-up 
   )
   const { measurements } = await new Comparison(
     {
-      cells: [{ work: findWorkload('put')!, inFlight: 1, rate: 0 }],
+      cells: [{ work: findWorkload('put')!, inFlight: 1 }],
       systems,
       rounds: 5,
       roundsPerTurn: 2,
@@ -125,7 +121,6 @@ t.test('a turn may have several rounds, and a precompiled system has no warm-up 
       warmUpSeconds: 1,
       warmUpCount: () => ({ operations: 10, isDefault: false }),
       beforeRun: async () => void log.push(' '),
-      clients: [],
     },
     { ...settings, seconds: 0, stamp: '', signal: new AbortController().signal },
   ).run()

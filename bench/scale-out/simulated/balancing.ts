@@ -7,8 +7,8 @@ import { channelsFrom } from '../../../src/sim/cluster/connect-from.js'
 import { BenchError } from '../../harness/figures.js'
 import type { ReportStep } from '../../harness/progress.js'
 import { keyOf } from '../../workloads/workloads.js'
-import { meanPeers, regionsPerStore } from '../placement.js'
-import type { SimulatedCluster } from './cluster.js'
+import { regionsPerStore } from '../placement.js'
+import { nodes, type SimulatedCluster } from './cluster.js'
 
 export interface Placement {
   /** The first key of each region. */
@@ -30,7 +30,7 @@ export async function placeRegions(
   { records, isTxn }: { readonly records: number; readonly isTxn: boolean },
   report: ReportStep,
 ): Promise<Placement> {
-  const { stores, nodes, keyspace } = cluster.plan
+  const { stores, keyspace } = cluster.plan
   const { pd } = cluster.clients[0]!.client
   const count = regionsPerStore * stores
   const keys = Array.from({ length: count }, (_, at) => keyOf(Math.floor((at * records) / count)))
@@ -39,7 +39,7 @@ export async function placeRegions(
     cluster.complete(() => pd.changeScheduling({ action, scheduler: 'all' }))
   await cluster.complete(() => awaitReplicas(cluster))
   let movedSeconds = 0
-  for (const step of splitSteps(borders, stores > nodes && nodes === 3)) {
+  for (const step of splitSteps(borders, stores > nodes)) {
     // A split fails if its region moves meanwhile.
     await schedule('pause')
     await cluster.complete(() => Promise.all(step.map(some => split(cluster, some))))
@@ -49,17 +49,15 @@ export async function placeRegions(
   const found = await cluster.complete(() => pd.scanRegions(emptyBytes, emptyBytes, count))
   const ledBy = (id: StoreId | undefined): number => found.filter(({ leader }) => leader?.storeId === id).length
   const leaders = cluster.stores.map(({ assembly }) => ledBy(assembly.identity?.storeId))
-  const peers = meanPeers(
-    found.map(({ region }) => region),
-    stores,
+  const pairs = found.flatMap(({ region: { peers } }) =>
+    peers.flatMap(one => peers.flatMap(other => (one === other ? [] : `${one.storeId} ${other.storeId}`))),
   )
   report(`a store leads ${Math.min(...leaders)} to ${Math.max(...leaders)} regions, after ${movedSeconds} virtual s`)
-  return { keys, leaders, peers }
+  return { keys, leaders, peers: new Set(pairs).size / stores }
 }
 
 /**
- * Spreading one region for each store first saves most moves. On three nodes the result is the same, because the copysets fix each
- * store's peers. On more nodes a store would end with too few of them.
+ * Spreading one region for each store first saves most moves. The result is the same, because the copysets fix each store's peers.
  *
  * @param borders  the start of each region
  * @returns for each step, the keys at which each of its regions is split

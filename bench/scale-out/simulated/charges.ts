@@ -25,7 +25,7 @@ export type Charges = Readonly<Counts>
 
 export type Server = 'store' | 'pd'
 const pdWorks: readonly Work[] = ['tsoRequest', 'pdRequest', 'pdWake', 'pdSecond']
-export const worksOf: Readonly<Record<Server, readonly Work[]>> = {
+const worksOf: Readonly<Record<Server, readonly Work[]>> = {
   store: works.filter(work => !pdWorks.includes(work)),
   pd: pdWorks,
 }

@@ -19,8 +19,6 @@ import { VirtualCore } from './virtual-core.js'
 
 export interface ClusterPlan {
   readonly stores: number
-  /** The stores are dealt to this many nodes, or fewer if there are fewer stores. */
-  readonly nodes: number
   readonly clients: number
   readonly config: StoreConfig
   readonly charges: Charges
@@ -39,6 +37,8 @@ export interface Client {
  * every cluster. Transactions need more clients: with over 1,024 commits in its background, a client makes its callers wait for them.
  */
 export const clientPlan = { raw: 3, txn: 6, iterationMs: 1 }
+/** The stores are dealt to this many. */
+export const nodes = 3
 /** One way, with an exponential part. */
 const linkDelays = { delayMinMs: 0.05, delayMeanMs: 0.05 }
 const firstPort = 20_160
@@ -78,7 +78,7 @@ export class SimulatedCluster implements SimWorld {
 
   /** The stores start over one period of their heartbeats, so that any window has its share of their periodic work. */
   async start(): Promise<void> {
-    const { stores, nodes, keyspace } = this.plan
+    const { stores, keyspace } = this.plan
     const members = pdMembers(3)
     const pdAddresses = members.map(member => addressOf(member.clientUrls[0]!))
     const config = { ...this.plan.config, ...quickMoves.store }

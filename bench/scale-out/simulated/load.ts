@@ -24,9 +24,7 @@ export interface LoadPlan {
 /** What a cluster did in one window of time. */
 export interface Window {
   readonly perSecond: number
-  readonly p99Ms: number
-  /** The operations that failed, and the regions that were created by splits. */
-  readonly failed: number
+  /** The regions that were created by splits. */
   readonly splits: number
   /** The share of the time in which each store's core was busy. */
   readonly storeShares: readonly number[]
@@ -130,8 +128,8 @@ class Load {
   readonly #keys: readonly string[]
   readonly #plan: LoadPlan
   readonly #makeValue: () => Uint8Array
-  readonly #latenciesMs: number[] = []
   readonly #lanes: Promise<void>[] = []
+  #done = 0
   #isRunning = true
 
   constructor(cluster: SimulatedCluster, { keys }: Placement, plan: LoadPlan) {
@@ -183,12 +181,10 @@ class Load {
   }
 
   async #repeat(operate: () => Promise<unknown>): Promise<void> {
-    const { scheduler } = this.#cluster
     while (this.#isRunning) {
-      const startedMs = scheduler.now
       try {
         await operate()
-        this.#latenciesMs.push(scheduler.now - startedMs)
+        this.#done++
       } catch (error) {
         // The row is invalid now. An operation that fails at once would otherwise be repeated for ever, at one virtual time.
         this.errors.push(String(error))
@@ -204,8 +200,7 @@ class Load {
       sumOf(metrics.flatMap(([one, value]) => (one.startsWith(name) ? value : [])))
     return {
       atMs: scheduler.now,
-      done: this.#latenciesMs.length,
-      failed: this.errors.length,
+      done: this.#done,
       timestamps,
       refused: total('request_errors_total') + total('admission_refused_total'),
       splits: total('region_splits_total'),
@@ -222,11 +217,8 @@ class Load {
     const from = totalOf(before)
     const to = totalOf(after)
     const each = countsBy(work => (to[work] - from[work]) / done)
-    const latenciesMs = Float64Array.from(this.#latenciesMs.slice(before.done, after.done)).sort()
     return {
       perSecond: (1_000 * done) / ms,
-      p99Ms: latenciesMs[Math.floor(0.99 * done)] ?? NaN,
-      failed: after.failed - before.failed,
       splits: after.splits - before.splits,
       storeShares: busyMs.map(used => used / ms),
       storeCpuUs: (1_000 * sumOf(busyMs)) / done,

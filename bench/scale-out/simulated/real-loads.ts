@@ -8,11 +8,10 @@ import { noLog } from '../../../src/runtime/process/logging.js'
 import { commandTls } from '../../../src/security/command-tls.js'
 import { scoped, type Bench } from '../../harness/bench.js'
 import { BenchError, sumOf } from '../../harness/figures.js'
-import { cpuSeconds, inParallel } from '../../harness/processes.js'
+import { cpuSeconds, eventLoopCpuMs, inParallel } from '../../harness/processes.js'
 import { say, type ReportStep } from '../../harness/progress.js'
+import { NodeCluster } from '../../systems/node-cluster.js'
 import { LoadClient, type LoadJob } from '../clients.js'
-import { eventLoopCpuMs } from '../cpu-caps.js'
-import { NodeCluster } from '../node-cluster.js'
 import { quickMoves, regionsPerStore, splitAndScatter } from '../placement.js'
 import type { Row } from '../rows.js'
 import { countsBy, countsIn, type Counts, type Sample } from './charges.js'
@@ -107,9 +106,9 @@ class Loads {
   }
 
   jobOf(row: Row, share: number): LoadJob {
-    const { keyspace, records } = this.bench.options
+    const { records } = this.bench.options
     const stores = this.cluster.stores.length
-    return { row: row.name, keyspace, records: records * stores, inFlight: Math.ceil(share * row.inFlight * stores) }
+    return { row: row.name, records: records * stores, inFlight: Math.ceil(share * row.inFlight * stores) }
   }
 
   /** Every store must compile its code, and they share the cores, so the time grows with their number. */

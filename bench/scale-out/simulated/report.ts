@@ -13,8 +13,6 @@ export interface SimulatedRow {
 }
 
 export interface SimulatedResults {
-  readonly method: 'simulated'
-  readonly nodes: number
   charges?: Charges
   /** The loads to which the charges were fitted, and those of the check. */
   fit: readonly Sample[]
@@ -34,7 +32,7 @@ const meanOf = (values: readonly number[]): number => sumOf(values) / values.len
  * The share of linear, in requests, because an operation needs more of them in a larger cluster. Linear is what the smallest cluster's
  * stores serve while they are busy, so an uneven placement of that cluster flatters no other.
  */
-export function shareOfLinear(base: SimulatedSize, size: SimulatedSize): number {
+function shareOfLinear(base: SimulatedSize, size: SimulatedSize): number {
   const perStore = (base.whole.perSecond * base.whole.requests) / sumOf(base.whole.storeShares)
   return (size.sustained * size.whole.requests) / size.stores / perStore
 }
@@ -165,7 +163,7 @@ function notesOf(results: SimulatedResults): string[] {
     ...pdNotes(results),
     '"Variation" is the standard deviation between rounds. "Sustained" is the rate that the stores with the most leaders allow in a long ' +
       'run. The columns from "store µs" on are per operation.',
-    `These figures are simulated, on at most ${results.nodes} nodes. Each store and PD member has a virtual core for its event loop. A log ` +
+    `These figures are simulated, on three nodes. Each store and PD member has a virtual core for its event loop. A log ` +
       `sync takes ${syncMs} ms, and ${clientPlan.raw} clients, or ${clientPlan.txn} for transactions, take no CPU time.`,
     'Two choices favour the result. On three nodes, copysets divide the stores into independent triples ("peers" is 2), which share only ' +
       'PD and the clients. And the number of clients is fixed, so their batches do not shrink as the cluster grows.',

@@ -17,7 +17,6 @@ import { checkSamples, fitSamples } from './real-loads.js'
 import { chargesSection, simulatedSection, type SimulatedResults } from './report.js'
 
 const defaultStores = [3, 6, 12, 24, 48, 96]
-const defaultNodes = 3
 /** In virtual time. A round of writes is a whole number of the intervals of lazy appends. */
 const times: Readonly<Record<RowName, { readonly warmUpMs: number; readonly roundMs: number }>> = {
   put: { warmUpMs: 100, roundMs: 50 },
@@ -72,7 +71,7 @@ class Simulation {
     const { options } = bench
     this.#config = storeConfigOf(options.set ?? [])
     const saved = options.charges === undefined ? { fit: [], check: [] } : readCharges(options.charges)
-    this.results = { method: 'simulated', nodes: options.nodes ?? defaultNodes, ...saved, rows: [] }
+    this.results = { ...saved, rows: [] }
   }
 
   async run(parts: readonly string[]): Promise<void> {
@@ -99,7 +98,6 @@ class Simulation {
 
   async #simulate(stores: number, group: readonly Row[], charges: Charges): Promise<void> {
     const { keyspace, seed, valueBytes, rounds, inFlight } = this.bench.options
-    const { nodes } = this.results
     const records = this.bench.options.records * stores
     const reportOn =
       (about: string): ReportStep =>
@@ -107,7 +105,7 @@ class Simulation {
         say(`${stores} simulated stores, ${about}: ${text}`)
     const isTxn = group[0]!.name === 'txn'
     const clients = isTxn ? clientPlan.txn : clientPlan.raw
-    const plan = { stores, nodes, clients, charges, keyspace, seed, config: this.#config }
+    const plan = { stores, clients, charges, keyspace, seed, config: this.#config }
     const cluster = new SimulatedCluster(plan, this.bench.signal)
     await cluster.start()
     const placement = await placeRegions(cluster, { records, isTxn }, reportOn('placement'))

@@ -24,7 +24,6 @@ export class ZoneCluster {
   private constructor(
     readonly processes: ProcessCluster,
     readonly network: ZoneNetwork,
-    readonly storeZones: readonly Zone[],
   ) {
     this.admin = openConnection({ name: 'admin', log: noLog, pdAddresses: processes.pdAddresses })
   }
@@ -39,7 +38,7 @@ export class ZoneCluster {
       stores: stores.length,
       zones: { network, members: threeZones, stores },
     })
-    const cluster = new ZoneCluster(processes, network, stores)
+    const cluster = new ZoneCluster(processes, network)
     try {
       await preferZoneA(cluster.pd, cluster.memberName('a'), patienceMs)
       await cluster.settle()
@@ -60,11 +59,6 @@ export class ZoneCluster {
 
   memberName(zone: Zone): string {
     return `pd-${this.member(zone).index}`
-  }
-
-  /** The first store of a zone. */
-  store(zone: Zone): NodeProcess {
-    return this.processes.stores[this.storeZones.indexOf(zone)]!
   }
 
   /** Opens a client in a zone, with that zone as its label. It closes with the cluster. */

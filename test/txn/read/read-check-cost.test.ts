@@ -1,6 +1,6 @@
 /** The work of a serializable transaction's check on RocksDB, in the engine's steps and the records that it examines. */
 import t from 'tap'
-import { idQueries, openSite, queue, writeKeys, type Measure } from '../../../bench/scenarios/read-check-loads.js'
+import { idQueries, openSite, queue, writeKeys, type Measure } from './read-check-loads.js'
 
 const site = await openSite()
 const { client } = site

@@ -1,4 +1,4 @@
-// The transactions of `karst bench`, through TiKV's Go client or through etcd's (bench/go-load.ts starts it):
+// The load of `karst bench` through TiKV's Go client, with API V1 (bench/systems/go-load.ts starts it):
 //
 //	load PLAN.json
 //
@@ -21,28 +21,25 @@ import (
 	"github.com/tikv/client-go/v2/config"
 )
 
-// A TxnOperation of bench/workloads.ts.
+// A GoOperation of bench/systems/go-load.ts.
 type operation struct {
-	Does   string
-	Keys   []string
-	Rows   int
-	Commit struct{ AsyncCommit, OnePc *bool }
+	Does string
+	Keys []string
+	Rows int
 }
 
 type plan struct {
-	System, Address, Latencies string
-	Seconds                    float64
-	InFlight, ValueBytes       int
-	// IsRaw: each operation gets, puts or scans from its first key. IsV1: API V1 instead of the keyspace DEFAULT.
-	IsRaw, IsV1 bool
-	// IsOnce: run each operation once, however long that takes. It loads and removes the records.
+	Address, Latencies   string
+	Seconds              float64
+	InFlight, ValueBytes int
+	// IsRaw: each operation gets, puts or scans from its first key.
+	IsRaw bool
+	// IsOnce: run each operation once, however long that takes. It loads the records.
 	IsOnce bool
 	// Empty paths: plaintext.
 	TLS struct{ CaPath, CertPath, KeyPath string }
-	// Regions are split at these keys, and scattered, before the first operation.
+	// Regions are split at these keys before the first operation.
 	SplitKeys []string
-	// The caller places the leaders, so the regions are not scattered.
-	KeepsLeaders bool
 	// Taken in turn, and from the beginning again.
 	Operations []operation
 	// Nil: the measurement starts at once.
@@ -161,10 +158,8 @@ func main() {
 	must(json.Unmarshal(text, &p))
 	security := config.NewSecurity(p.TLS.CaPath, p.TLS.CertPath, p.TLS.KeyPath, nil)
 	config.UpdateGlobal(func(global *config.Config) { global.Security = security })
-	open := openKarst
-	if p.System == "etcd" {
-		open = openEtcd
-	} else if p.IsRaw {
+	open := openTxns
+	if p.IsRaw {
 		open = openRaw
 	}
 	try := open(p)

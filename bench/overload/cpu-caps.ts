@@ -1,10 +1,11 @@
 /** Limits each of some processes, with all its threads or only its event loop, to a share of a core. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { cgroupFolders, textOf } from '../../src/runtime/process/cgroups.js'
 import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
+import { eventLoopCpuMs, processCpuMs } from '../harness/processes.js'
 
 export interface CpuCaps {
   /** For the report. */
@@ -25,20 +26,11 @@ const removal = { tries: 300, pauseMs: 10 }
 /** With signals: how often the event loop's CPU time is read, after how many reads the other threads' is, and what a process may save. */
 const signals = { lookMs: 5, allThreadsEvery: 20, savedMsMax: 4 }
 
-const schedstatMs = (path: string): number => (parseInt(textOf(path)) || 0) / 1e6
-export const eventLoopCpuMs = (pid: number): number => schedstatMs(`/proc/${pid}/schedstat`)
-
-/** The CPU time of a process's living threads, which is more precise than /proc/PID/stat. 0 if the process has exited. */
-export function processCpuMs(pid: number): number {
-  const threads = existsSync(`/proc/${pid}`) ? readdirSync(`/proc/${pid}/task`) : []
-  return threads.reduce((sum, thread) => sum + schedstatMs(`/proc/${pid}/task/${thread}/schedstat`), 0)
-}
-
 /**
  * Keeps each process on one of the cores that this process may use, in turn. The kernel hands a small quota to one core at a time, so
  * a thread on another core could wait for many periods. Does nothing without `taskset`.
  */
-export function pinToCores(pids: readonly number[], first: number): void {
+export function pinToCores(pids: readonly number[]): void {
   const cores = (/^Cpus_allowed_list:\s*(\S+)/m.exec(textOf('/proc/self/status'))?.[1] ?? '')
     .split(',')
     .flatMap(span => {
@@ -46,7 +38,7 @@ export function pinToCores(pids: readonly number[], first: number): void {
       return Array.from({ length: to - from + 1 }, (_, at) => from + at)
     })
   for (const [at, pid] of pids.entries())
-    spawnSync('taskset', ['-a', '-p', '-c', String(cores[(first + at) % cores.length]), String(pid)])
+    spawnSync('taskset', ['-a', '-p', '-c', String(cores[at % cores.length]), String(pid)])
 }
 
 /** Call it before the processes start, so that it ends after them. @param leastShare  the smallest cap that will be set */
@@ -124,7 +116,7 @@ function removeGroup(folder: string): void {
 }
 
 /** Stops a process with SIGSTOP while it is over its share. */
-export function signalCaps(savedMsMax = signals.savedMsMax): CpuCaps {
+function signalCaps(): CpuCaps {
   const accounts = new Map<
     number,
     { readonly share: number; readonly isLoopOnly: boolean; allowedMs: number; othersMs: number; isStopped: boolean }
@@ -144,7 +136,7 @@ export function signalCaps(savedMsMax = signals.savedMsMax): CpuCaps {
       if (!account.isLoopOnly && (looks + pid) % signals.allThreadsEvery === 0)
         account.othersMs = Math.max(account.othersMs, processCpuMs(pid) - loopMs)
       const usedMs = loopMs + account.othersMs
-      account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + savedMsMax + share * passedMs)
+      account.allowedMs = Math.min(account.allowedMs + share * passedMs, usedMs + signals.savedMsMax + share * passedMs)
       const isOver = usedMs > account.allowedMs
       if (isOver !== account.isStopped) send(pid, isOver ? 'SIGSTOP' : 'SIGCONT')
       account.isStopped = isOver
@@ -172,17 +164,4 @@ export function signalCaps(savedMsMax = signals.savedMsMax): CpuCaps {
       set([...accounts.keys()], undefined)
     },
   }
-}
-
-/** Cumulative ticks of all cores: those in which a core had nothing to run, and all. */
-export function machineTicks(): { readonly idle: number; readonly all: number } {
-  const [user = 0, nice = 0, system = 0, idle = 0, iowait = 0, irq = 0, softirq = 0, steal = 0] = readFileSync(
-    '/proc/stat',
-    'latin1',
-  )
-    .split('\n', 1)[0]!
-    .split(/\s+/)
-    .slice(1)
-    .map(Number)
-  return { idle: idle + iowait, all: user + nice + system + idle + iowait + irq + softirq + steal }
 }

@@ -1,9 +1,7 @@
-import type { Bench } from '../harness/bench.js'
 import { BenchError, type LoadFigures } from '../harness/figures.js'
-import type { Cell, Driver, RunSettings, System } from '../harness/subject.js'
+import type { Cell, Driver, RunSettings } from '../harness/subject.js'
 import { isTxn, keyDigits } from '../workloads/workloads.js'
-import { drawOperations, goRunsTxns, runGo, startGo, type GoPlan } from './go-load.js'
-import { KarstCluster, type ClusterPlan } from './karst-cluster.js'
+import { drawOperations, runGo, startGo, type GoPlan } from './go-load.js'
 
 type Mode = 'raw' | 'txn'
 
@@ -32,92 +30,47 @@ export function prefixOf(mode: Mode, region: number, regions: number): string {
 /** The prefix, and the record's number. */
 export const keyBytes = 20
 
-/** A cluster that is loaded and measured through client-go alone, so it may be TiKV. */
-export class GrpcSystem implements System {
-  readonly drivers: readonly Driver[] = [
-    {
-      client: '1 process, Go',
-      sharing: 'go',
-      skips: cell =>
-        goRunsTxns(cell) || (['put', 'get', 'scan'].includes(cell.work.name) && cell.rate === 0)
-          ? undefined
-          : 'Go runs only put, get, scan and optimistic transactions in a closed loop',
-      prepare: async (cell, settings) => {
-        if (this.regions > fewRegionsMax) this.#started = await this.#startWithRoutes(cell, settings)
-      },
-      run: (cell, settings) => {
-        const started = this.#started
-        this.#started = undefined
-        return started?.() ?? runGo(this.#loadPlan(cell, settings), settings.signal)
-      },
-    },
-  ]
-
-  readonly #loaded = new Map<Mode, RunSettings>()
+/** Loads and measures a cluster through client-go alone, with API V1, so it may be TiKV. */
+export class GoClient implements Driver {
+  readonly client = 'client-go'
   /** The client that waits for the next run. */
   #started: (() => Promise<LoadFigures>) | undefined
 
-  /** @param cluster  serves API V2, and is split through its own protocol */
   constructor(
-    readonly name: string,
-    readonly target: Pick<GoPlan, 'address' | 'isV1' | 'tls' | 'keepsLeaders'>,
+    readonly target: Pick<GoPlan, 'address' | 'tls'>,
     readonly regions: number,
-    readonly cluster?: KarstCluster,
   ) {
     if (regions > regionsMax)
       throw new BenchError(`client-go supports at most ${regionsMax} regions, not ${regions}; lower --regions`)
   }
 
-  /** The cluster of `--pd`. Its records are deleted at the end. */
-  static at(bench: Bench, name: string, regions: number): GrpcSystem {
-    const system = new GrpcSystem(name, { address: bench.options.pd!.join(), isV1: bench.options.api === 1 }, regions)
-    bench.teardown(async () => {
-      const { signal } = new AbortController()
-      for (const [mode, settings] of system.#loaded)
-        await system.#onAllRecords('delete', mode, { ...settings, signal }, [])
-    })
-    return system
+  async prepare(cell: Cell, settings: RunSettings): Promise<void> {
+    if (this.regions > fewRegionsMax) this.#started = await this.#startWithRoutes(cell, settings)
   }
 
-  static async start(
-    bench: Bench,
-    plan: ClusterPlan & { readonly name: string },
-    regions: number,
-  ): Promise<GrpcSystem> {
-    const cluster = await KarstCluster.start(bench, { ...plan, hasGrpc: true })
-    return new GrpcSystem(plan.name, { address: cluster.own!.grpcAddress!, tls: cluster.own!.tls }, regions, cluster)
-  }
-
-  serverPids(): readonly number[] {
-    return this.cluster?.pids ?? []
+  run(cell: Cell, settings: RunSettings): Promise<LoadFigures> {
+    const started = this.#started
+    this.#started = undefined
+    return started?.() ?? runGo(this.#loadPlan(cell, settings), settings.signal)
   }
 
   /**
-   * Writes the records, now that the cell shows whether they are raw or transactional.
+   * Splits the regions, and writes the cell's kind of records: raw or transactional.
    * @param placeBlocks  places the leaders when many regions are split only into blocks. Their regions inherit them, which saves thousands
    *   of transfers.
    */
-  async prepare(cell: Cell, settings: RunSettings, placeBlocks?: () => Promise<void>): Promise<void> {
+  async load(cell: Cell, settings: RunSettings, placeBlocks: () => Promise<void>): Promise<void> {
     const mode = modeOf(cell)
-    if (this.#loaded.has(mode)) return
-    const { cluster } = this
     const starts = Array.from({ length: this.#regionsOf(mode) }, (_, region) => this.#prefix(mode, region))
-    await (mode === 'raw' ? cluster?.split(starts) : cluster?.splitTxns(starts))
-    const hasBlocks = placeBlocks !== undefined && this.regions > fewRegionsMax
+    const hasBlocks = this.regions > fewRegionsMax
     const isBlockStart = (region: number): boolean => hasBlocks && region % blockRegions === 0
     if (hasBlocks) {
       const blockStarts = starts.filter((_, region) => isBlockStart(region))
-      await this.#onAllRecords('write', mode, { ...settings, records: 1 }, blockStarts)
+      await this.#writeRecords(mode, { ...settings, records: 1 }, blockStarts)
       await placeBlocks()
     }
-    await this.#onAllRecords(
-      'write',
-      mode,
-      settings,
-      cluster ? [] : starts.filter((_, region) => !isBlockStart(region)),
-    )
-    this.#loaded.set(mode, settings)
-    await cluster?.dealLeaders(starts, mode)
+    const otherStarts = starts.filter((_, region) => !isBlockStart(region))
+    await this.#writeRecords(mode, settings, otherStarts)
   }
 
   #regionsOf(mode: Mode): number {
@@ -153,22 +106,17 @@ export class GrpcSystem implements System {
   }
 
   #plan(mode: Mode, { seconds, valueBytes }: RunSettings): Omit<GoPlan, 'inFlight' | 'operations'> {
-    return { system: 'karst', ...this.target, isRaw: mode === 'raw', seconds, valueBytes }
+    return { ...this.target, isRaw: mode === 'raw', seconds, valueBytes }
   }
 
-  async #onAllRecords(
-    does: 'write' | 'delete',
-    mode: Mode,
-    settings: RunSettings,
-    splitKeys: readonly string[],
-  ): Promise<void> {
+  async #writeRecords(mode: Mode, settings: RunSettings, splitKeys: readonly string[]): Promise<void> {
     const { records, signal } = settings
     for (let start = 0; start < records; start += loadRecordsMax) {
       const end = Math.min(start + loadRecordsMax, records)
       const operations = Array.from({ length: Math.ceil((end - start) / batchKeys) }, (_, batch) => {
         const first = start + batch * batchKeys
         return {
-          does,
+          does: 'write',
           keys: Array.from({ length: Math.min(batchKeys, end - first) }, (_, at) =>
             this.#key(mode, first + at, records),
           ),
@@ -184,7 +132,7 @@ export class GrpcSystem implements System {
       }
       const { failed, firstError } = await runGo(plan, signal)
       if (failed > 0)
-        throw new BenchError(`cannot ${does} the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
+        throw new BenchError(`cannot write the records at ${this.target.address}: ${firstError ?? 'no reason given'}`)
     }
   }
 }

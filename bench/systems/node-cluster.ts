@@ -5,8 +5,8 @@ import { createInterface } from 'node:readline'
 import type { NodeProcess } from '../../src/verify/process-cluster.js'
 import type { Bench } from '../harness/bench.js'
 import { BenchError } from '../harness/figures.js'
-import { owned, stopProcess, until } from '../harness/processes.js'
-import { anyDiskUsage, asFlags, KarstCluster, tlsFlags, type ClusterPlan } from '../systems/karst-cluster.js'
+import { owned, stopProcess } from '../harness/processes.js'
+import { anyDiskUsage, asFlags, KarstCluster, tlsFlags, type ClusterPlan } from './karst-cluster.js'
 
 export interface StoreProcess {
   readonly storeId: number
@@ -40,10 +40,7 @@ export class NodeCluster {
     cluster.admin.launch()
     await Promise.all(Array.from({ length: firstNodes }, () => cluster.#addNode()))
     await cluster.admin.ready()
-    await until(
-      'the first region has three replicas',
-      async () => (await cluster.admin.route('', '')).voters.length === firstNodes,
-    )
+    await cluster.admin.replicated(firstNodes)
     return cluster
   }
 

@@ -1,8 +1,8 @@
-/** Serializable transactions whose check should cost the same on a busy or old store. The benchmark and a test share them. */
+/** Serializable transactions whose check should cost the same on a busy or old store. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { openTable, startCluster, type KarstClient } from '../../src/index.js'
+import { openTable, startCluster, type KarstClient } from '../../../src/index.js'
 
 /** One store on RocksDB, in this process. */
 export interface Site {
