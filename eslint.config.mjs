@@ -106,7 +106,7 @@ export default tseslint.config(
       // The simulator checks messages, and reads kvproto errors that have only a text.
       'src/sim/**',
       // These read the messages of libraries and of the addon.
-      'src/**/{s3-client,placement-input,regexp,folder-errors,tls-errors}.ts',
+      'src/**/{s3-client,tunnels,placement-input,regexp,folder-errors,tls-errors}.ts',
     ],
     rules: { 'no-restricted-syntax': ['error', ...sentenceMatches] },
   },

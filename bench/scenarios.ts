@@ -60,7 +60,9 @@ const goDefaults = {
   regions: 16,
 }
 const trial = `${loop} short warm-up-ops regions mib minutes cache-mib profile`
-const largeHelp = `The -large rows have --mib of data, which is first overwritten for --minutes, and ${largeDefaults.cacheMib} MiB of caches unless you give --cache-mib.`
+const largeHelp =
+  'The -large rows have --mib of data, which is first overwritten for --minutes, ' +
+  `and ${largeDefaults.cacheMib} MiB of caches unless you give --cache-mib.`
 
 const atLeast = (name: string, flag: string, value: number, min: number): string | false =>
   value < min && `${name} needs --${flag} ${min} or more, not ${value}`

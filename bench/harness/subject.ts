@@ -8,6 +8,8 @@ export interface Cell {
 }
 
 export interface RunSettings extends WorkloadSettings {
+  /** The Go client repeats its operations after this many. Default: more than it can finish. */
+  readonly drawnMax?: number
   readonly seconds: number
   readonly valueBytes: number
   /** First bytes of every value of this run. */

@@ -90,8 +90,8 @@ export async function startGo(plan: GoPlan, leadIn: LeadIn, signal: AbortSignal)
 }
 
 export function drawOperations({ work }: Cell, settings: RunSettings): GoOperation[] {
-  const { records, seconds } = settings
-  const length = records > fewRecordsMax ? Math.min(fewRecordsMax, operationsPerSecondMax * seconds) : operationsDrawn
+  const { records, seconds, drawnMax = fewRecordsMax } = settings
+  const length = records > fewRecordsMax ? Math.min(drawnMax, operationsPerSecondMax * seconds) : operationsDrawn
   return Array.from({ length }, work.make(settings)).map(one => {
     if (one.kind === 'txn') return one
     if (one.kind === 'scan') return { does: 'scan', keys: [one.key], rows: one.rows }

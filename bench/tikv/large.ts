@@ -10,8 +10,8 @@ import { modelledDiskMicros, type TikvRow } from './rows.js'
 import type { Servers, ServersPlan } from './servers.js'
 import { driverOf, type Side } from './sides.js'
 
-/** A client draws its keys in advance, and must not run out of them. */
-const sliceSecondsMax = 30
+/** A client's keys are drawn in advance. A million of them would block this process for so long that another client's time limit expires. */
+const slices = { secondsMax: 15, drawnMax: 100_000 }
 /** The modelled page cache keeps a block for so long, which serves only the read that has missed it. */
 const keptMicros = 20_000
 
@@ -28,8 +28,13 @@ const writesOf = ({ client, work }: TikvRow): Cell =>
 export async function overwrite(bench: Bench, rows: readonly TikvRow[], side: Side): Promise<void> {
   const settings = settingsOf(bench)
   const cells = [...new Set(rows.map(writesOf))]
-  for (let left = 60 * bench.options.minutes; left > 0; left -= sliceSecondsMax) {
-    const slice = { ...settings, seconds: Math.min(left, sliceSecondsMax), seed: settings.seed - left }
+  for (let left = 60 * bench.options.minutes; left > 0; left -= slices.secondsMax) {
+    const slice = {
+      ...settings,
+      seconds: Math.min(left, slices.secondsMax),
+      drawnMax: slices.drawnMax,
+      seed: settings.seed - left,
+    }
     await Promise.all(cells.map(cell => driverOf(side, cell).run(cell, slice).then(succeeded)))
   }
 }
