@@ -75,14 +75,14 @@ export function measuresOf({ capacities, leadInSeconds, overloadSeconds, flood }
 }
 
 /** Why a round did not offer the load that it should have. A capacity that has fallen is no flaw, because the overload may be its cause. */
-export function flawOf({
-  plannedCapacity: planned,
-  capacities: [, after],
-  flood: { lagMs },
-}: Round): string | undefined {
+export function flawOf(round: Round): string | undefined {
+  const planned = round.plannedCapacity
+  const after = round.capacities[1]
+  const { lagMs } = round.flood
   if (lagMs > lagMsMax) return `the load fell ${lagMs.toFixed(0)} ms behind its schedule`
   if (after > capacityGrowthMax * planned)
     return `the capacity grew from ${planned.toFixed(0)} to ${after.toFixed(0)} a second`
+  if (measuresOf(round).goodput > capacityGrowthMax) return 'the overload finished far more than the closed loop'
   return undefined
 }
 

@@ -9,7 +9,7 @@ import { shellWord } from '../common/shell.js'
 import { readFileIfThere, writeFileDurably } from '../runtime/files/files.js'
 import { CommandError, exitCodes } from '../runtime/process/command-error.js'
 import { withdrawalOf } from '../security/access-list.js'
-import { CertificateAuthority } from '../security/certificate-authority.js'
+import { canSign, CertificateAuthority } from '../security/certificate-authority.js'
 import { commonNameOf, expiryMsOf } from '../transport/tls/credentials.js'
 import { clockOffsetMsMax, sha256Of } from './checks.js'
 import { decoded, isOwnName, migrated, unmigrated } from './migrations/shared-name.js'
@@ -137,7 +137,8 @@ export class Certificates {
   get hasCaKey(): boolean {
     try {
       const ca = new X509Certificate(this.pem('ca'))
-      return expiryMsOf(ca) > Date.now() && ca.checkPrivateKey(createPrivateKey(this.pem('ca-key')))
+      const key = createPrivateKey(this.pem('ca-key'))
+      return expiryMsOf(ca) > Date.now() && ca.checkPrivateKey(key) && canSign(key)
     } catch {
       return false
     }

@@ -33,7 +33,9 @@ type Profile = (x509: typeof X509) => {
 
 const dayMs = 86_400_000
 const caDays = 3_650
-const signingKinds = /^(rsa|ed25519|prime256v1|secp384r1|secp521r1)$/
+
+export const canSign = (key: KeyObject): boolean =>
+  /^(rsa|ed25519|prime256v1|secp384r1|secp521r1)$/.test(key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType!)
 
 /** A CA in a folder. New keys are ECDSA P-256. An existing CA may also have another NIST curve, RSA or Ed25519. */
 export class CertificateAuthority {
@@ -82,7 +84,7 @@ export class CertificateAuthority {
       const first = new X509Certificate(readFileSync(certPath))
       const key = createPrivateKey(readFileSync(keyPath))
       if (!first.checkPrivateKey(key)) throw new Error(`${keyPath} is not the key of ${certPath}`)
-      if (!signingKinds.test(key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType!))
+      if (!canSign(key))
         throw new Error(`${keyPath} is not an RSA, Ed25519, P-256, P-384 or P-521 key; run karst cluster replace-ca`)
       const ca = new x509.X509Certificate(first.raw)
       const caId = ca.getExtension(x509.SubjectKeyIdentifierExtension)

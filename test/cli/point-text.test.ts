@@ -29,12 +29,11 @@ t.test('times are read as people type them', async t => {
   t.equal(parse('2027-01-05 14:03:07Z').note, undefined)
 })
 
-t.test('a local zone without a name has the offset of the machine, unless that changes near the time', async t => {
-  const zone = process.env['TZ']
-  t.teardown(() => void (zone === undefined ? delete process.env['TZ'] : (process.env['TZ'] = zone)))
-  process.env['TZ'] = 'Europe/Berlin'
-  t.match(parsePoint('2027-07-05 14:03', nowMs, undefined).note, 'read in +02:00: 2027-07-05T12:03:00.000Z')
-  t.throws(() => parsePoint('2027-10-31 02:30', nowMs, undefined), /add an offset/)
+t.test('a time needs its own zone if that of the machine has no name', async t => {
+  for (const zone of [undefined, 'Etc/Unknown', '+03:00']) {
+    t.throws(() => parsePoint('2027-07-05 14:03', nowMs, zone), /has no name: add an offset/, String(zone))
+    t.same(parsePoint('2027-07-05 14:03Z', nowMs, zone), parse('2027-07-05 14:03Z'))
+  }
 })
 
 t.test('a time that is wrong or ambiguous is refused', async t => {

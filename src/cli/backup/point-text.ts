@@ -29,7 +29,7 @@ function atMs(ms: number): WantedPoint {
 }
 
 /**
- * @param localZone  the zone of a time that names none. undefined: this machine's has no name, as with TZ=:/etc/localtime
+ * @param localZone  the zone of a time that names none. undefined: this machine's has no name
  * @throws InvalidArgumentError
  */
 export function parsePoint(given: string, nowMs: number, localZone: string | undefined): TypedPoint {
@@ -74,21 +74,14 @@ function parseTime(text: string, localZone: string | undefined): TypedPoint {
       `Write the zone "${zone}" as an offset such as +01:00, or as a name such as Europe/Berlin.`,
     )
   if (zone !== '') return { wanted: atMs(inZone(wall, zone)) }
-  const local = localZone ?? machineOffsetNear(wall)
-  const ms = inZone(wall, local)
+  // Node gets summer time or the sign wrong for a zone that it cannot name, such as TZ=:/etc/localtime or TZ=GMT+3.
+  if (localZone === undefined || /^([+-]|Etc\/Unknown$)/.test(localZone))
+    throw new InvalidArgumentError("This machine's time zone has no name: add an offset such as +01:00, or a zone.")
+  const ms = inZone(wall, localZone)
   return {
     wanted: atMs(ms),
-    note: `'${text}' names no zone, so it was read in ${local}: ${new Date(ms).toISOString()}`,
+    note: `'${text}' names no zone, so it was read in ${localZone}: ${new Date(ms).toISOString()}`,
   }
-}
-
-/** Such as +01:00. */
-function machineOffsetNear(wall: Temporal.PlainDateTime): string {
-  const [before, after] = [-1, 1].map(days =>
-    new Date(inZone(wall.add({ days }), 'UTC')).toTimeString().replace(/.*GMT(...)(..).*/, '$1:$2'),
-  )
-  if (before === after) return before!
-  throw new InvalidArgumentError("This machine's clock changes near that time: add an offset such as +01:00.")
 }
 
 function fixedOffsetMs(zone: string): number | undefined {
