@@ -1,4 +1,4 @@
-/** Measures what a get and its region errors cost a store's event loop, with commands that are encoded in advance. */
+/** Measures what a raw command and its region errors cost the stores' event loops, with commands that are encoded in advance. */
 import { once } from 'node:events'
 import { connect } from 'node:http2'
 import { codecOf } from '../../src/kvproto/proto-codec.js'
@@ -14,14 +14,14 @@ export interface Sleeps {
 }
 
 /** In microseconds. */
-export type CommandCosts = Readonly<Record<'get' | 'NotLeader' | 'EpochNotMatch' | 'RegionNotFound', number>>
+export type CommandCosts = Readonly<Record<'served' | 'NotLeader' | 'EpochNotMatch' | 'RegionNotFound', number>>
 
 /** A stream has fewer commands than would make them wait. */
 const sizes = { message: 16, messages: 56, streams: 12, samples: 12 }
 const headers = { ':method': 'POST', ':path': '/tikvpb.Tikv/BatchCommands', 'content-type': 'application/grpc' }
 
-/** @param name  a raw key that exists */
-export async function commandCosts(cluster: KarstCluster, name: string): Promise<CommandCosts> {
+/** @param name  a raw key that exists @param value  makes the command a put, and not a get */
+export async function commandCosts(cluster: KarstCluster, name: string, value?: Uint8Array): Promise<CommandCosts> {
   const { pd } = cluster.connection
   const key = wireKeyOfText(0, name)
   const { region, leader } = (await pd.getRegion(engineKeyOf(key)))!
@@ -35,7 +35,9 @@ export async function commandCosts(cluster: KarstCluster, name: string): Promise
       apiVersion: 2,
       ...changes,
     }
-    const requests = Array.from({ length: sizes.message }, () => ({ RawGet: { context, key } }))
+    const requests = Array.from({ length: sizes.message }, () =>
+      value ? { RawPut: { context, key, value } } : { RawGet: { context, key } },
+    )
     const message = codecOf<object>('tikvpb.BatchCommandsRequest').encode({
       requests,
       requestIds: requests.map((_, at) => BigInt(at)),
@@ -60,15 +62,15 @@ export async function commandCosts(cluster: KarstCluster, name: string): Promise
     return median(samples.slice(-5))
   }
   return {
-    get: await costOf(leader!),
+    served: await costOf(leader!),
     NotLeader: await costOf(region.peers.find(({ peerId }) => peerId !== leader!.peerId)!),
     EpochNotMatch: await costOf(leader!, { regionEpoch: { confVer: 1n, version: 0n } }),
     RegionNotFound: await costOf(leader!, { regionId: 1n << 20n }),
   }
 }
 
-/** A refusal is charged like a redirection, and every command that runs like a get. @param share  of a core; 1: no sleeps */
-export function sleepsOf({ get, NotLeader }: CommandCosts, share: number): Sleeps {
+/** A refusal is charged like a redirection. @param share  of a core; 1: no sleeps */
+export function sleepsOf({ served, NotLeader }: CommandCosts, share: number): Sleeps {
   const factor = Math.max(0, 1 / share - 1) / 1_000
-  return { readMs: factor * NotLeader, runMs: factor * (get - NotLeader) }
+  return { readMs: factor * NotLeader, runMs: factor * (served - NotLeader) }
 }

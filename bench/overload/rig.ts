@@ -30,7 +30,7 @@ export async function startRig(bench: Bench, row: OverloadRow, stores: Stores, g
   const loader =
     goProgram === undefined ? undefined : new Loader(bench, { ...plan, timeoutMs: loading.timeoutMs }, goProgram)
   const closed = (seconds: number): ReturnType<Loader['run']> =>
-    service.run({ kind: 'closed', inFlight: row.inFlight, seconds })
+    service.run({ kind: 'closed', inFlight: stores.inFlight, seconds })
   await service.run({ kind: 'fill' })
   await closed(warmUp)
   return {

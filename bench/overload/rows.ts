@@ -1,11 +1,12 @@
 /**
  * The workloads of `karst bench overload --open-loop`. `inFlight` is that of the closed loop that measures the capacity. `cap` is the
- * share of a core for a capped store, which is so small that one load program can send four times that capacity.
+ * share of a core for a capped store, which is so small that one load program can send four times that capacity. A capped store
+ * needs more calls in flight, because it stops for most of each period, and gains from large batches.
  */
 export const overloadRows = [
-  { name: 'get', about: 'raw gets', inFlight: 128, cap: 0.035 },
-  { name: 'put', about: 'raw puts', inFlight: 128, cap: 0.04 },
-  { name: 'txn', about: 'transactions that read and write two keys', inFlight: 48, cap: 0.08 },
+  { name: 'get', about: 'raw gets', inFlight: 128, cappedInFlight: 1_024, cap: 0.035 },
+  { name: 'put', about: 'raw puts', inFlight: 128, cappedInFlight: 1_024, cap: 0.04 },
+  { name: 'txn', about: 'transactions that read and write two keys', inFlight: 48, cappedInFlight: 96, cap: 0.08 },
 ] as const
 
 export type OverloadRow = (typeof overloadRows)[number]

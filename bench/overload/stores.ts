@@ -19,6 +19,8 @@ import { sleepingShare, type OverloadRow } from './rows.js'
 
 export interface Stores {
   readonly target: { readonly address: string; readonly isV1?: true }
+  /** Of the closed loop that measures their capacity. */
+  readonly inFlight: number
   /** How they are slowed, and their changed settings. */
   readonly method: string
   /** @param factor  of their share of a core; undefined: full speed */
@@ -66,11 +68,13 @@ export async function startSleepingKarst(bench: Bench, row: OverloadRow): Promis
     }),
   })
   await loadGateways(cluster)
-  await cluster.client.raw.put(keyOf(0), new Uint8Array(bench.options.valueBytes))
-  const costs = await commandCosts(cluster, keyOf(0))
+  const value = new Uint8Array(bench.options.valueBytes)
+  await cluster.client.raw.put(keyOf(0), value)
+  const costs = await commandCosts(cluster, keyOf(0), row.name === 'put' ? value : undefined)
   const costsText = Object.entries(costs).map(([name, us]) => `${name} ${us.toFixed(2)}`)
   return {
     target: { address: cluster.own!.grpcAddress! },
+    inFlight: row.inFlight,
     method: karstMethod(bench, `commands have ${share} of a core; their CPU µs: ${costsText.join(', ')}`),
     slow(factor) {
       for (const pid of cluster.storePids) {
@@ -92,7 +96,7 @@ export async function startCappedKarst(bench: Bench, row: OverloadRow): Promise<
   bench.teardown(() => slow(undefined))
   pinToCores(storePids)
   const method = karstMethod(bench, `event loops are capped at ${share} of a core (${caps.method})`)
-  return { target: { address: pd[0]! }, method, slow }
+  return { target: { address: pd[0]! }, inFlight: row.cappedInFlight, method, slow }
 }
 
 export async function startCappedTikv(bench: Bench, row: OverloadRow): Promise<Stores> {
@@ -116,5 +120,5 @@ export async function startCappedTikv(bench: Bench, row: OverloadRow): Promise<S
   pinToCores(pids)
   const settings = settingsText(tikvSettings(usualCacheMib))
   const method = `all threads are capped at ${row.cap} of a core (${caps.method}); changed settings: ${settings}`
-  return { target: { address, isV1: true }, method, slow }
+  return { target: { address, isV1: true }, inFlight: row.cappedInFlight, method, slow }
 }
