@@ -121,9 +121,9 @@ t.test('the large rows overwrite each kind of their keys, in slices', async t =>
     },
   }
   const rows = ['get-large', 'txn-get-large', 'put-large'].map(name => findTikvRow(name)!)
-  const bench = { options: { minutes: 0.75, records: 100, seed: 1 } } as Bench
+  const bench = { options: { minutes: 0.375, records: 100, seed: 1 } } as Bench
   await overwrite(bench, rows, { drivers: [driver] } as unknown as Side)
-  t.strictSame(runs, ['write 1 for 30', 'write 2 for 30', 'write 1 for 15', 'write 2 for 15'])
+  t.strictSame(runs, ['write 1 for 15', 'write 2 for 15', 'write 1 for 7.5', 'write 2 for 7.5'])
 })
 
 t.test('region boundaries have eight bytes and ascend, also for 10,000 regions', async t => {
