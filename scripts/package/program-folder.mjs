@@ -13,13 +13,11 @@ const buildTools = ['esbuild', 'node-gyp', 'node-addon-api']
 
 /** @returns {string[]} the folders of the packages that a node needs, relative to the package root */
 function runtimeDependencies() {
-  /** @type {Record<string, { dependencies?: object, optionalDependencies?: object, peerDependencies?: object, peerDependenciesMeta?: object }>} */
+  /** @type {Record<string, { dependencies?: object, optionalDependencies?: object }>} */
   const locked = JSON.parse(readFileSync(join(packageRoot, 'package-lock.json'), 'utf8')).packages
   const folders = new Set(Object.keys(manifest.dependencies).filter(name => !buildTools.includes(name)).map(name => `node_modules/${name}`))
   for (const folder of folders) {
-    const { dependencies, optionalDependencies, peerDependencies = {}, peerDependenciesMeta: optionalPeers = {} } = locked[folder] ?? {}
-    const peers = Object.keys(peerDependencies).filter(name => !(name in optionalPeers))
-    for (const name of [...Object.keys({ ...dependencies, ...optionalDependencies }), ...peers]) {
+    for (const name of Object.keys({ ...locked[folder]?.dependencies, ...locked[folder]?.optionalDependencies })) {
       // The nearest installed copy, as Node resolves it. Optional packages for other platforms have none.
       let parent = folder
       while (parent !== '.' && !existsSync(join(packageRoot, parent, 'node_modules', name))) parent = dirname(parent)
