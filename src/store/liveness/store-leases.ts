@@ -9,10 +9,13 @@ import { LeaderPromises } from '../replica/promises/leader-promises.js'
 import type { PairTiming } from '../replica/promises/lease-timing.js'
 import { StoreRounds } from './store-rounds.js'
 import { SupportGiven } from './support-given.js'
-import { roundSpacingMs, SupportReceived } from '../replica/promises/support-received.js'
+import { promptMs, roundSpacingMs, SupportReceived } from '../replica/promises/support-received.js'
 import { TickRation } from '../replica/promises/tick-ration.js'
 import { WakeQueue } from './wake-queue.js'
 import { coalesced } from '../context/guard.js'
+
+/** The longest time for which a read waits for others to share its round, unless `groupCommitMs` is shorter. */
+const groupWaitMs = 3
 
 type Shared = Pick<
   StoreShared,
@@ -49,6 +52,7 @@ export class StoreLeases {
   readonly #rounds = new StoreRounds()
   readonly #scheduleRound: () => void
   #roundTimer: Timer | undefined
+  #isWidenPlanned = false
   /** Leaders with requests do not wait behind those that only have a lagging follower. */
   readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
 
@@ -129,9 +133,34 @@ export class StoreLeases {
   confirm(leader: Peer, resume: (isConfirmed: boolean) => void): void {
     const { region, promises } = leader
     assert(region !== undefined && promises !== undefined, 'only a leader with promises starts a round')
-    this.#rounds.add({ peer: leader, region, promises, resume })
-    promises.requestRound()
+    const isNarrow = this.#savesCpu && promises.requestNarrowRound()
+    this.#rounds.add({ peer: leader, region, promises, resume }, isNarrow)
+    if (isNarrow) this.#planWiden()
+    else promises.requestRound()
     this.#scheduleRound()
+  }
+
+  /** Whether rounds trade latency for fewer messages, which are their cost. Writes do the same (context/group-commit.ts). */
+  get #savesCpu(): boolean {
+    const { config, env } = this.#shared
+    return this.#rounds.isBusy && config.groupCommitMs > 0 && env.clock.competesForCores?.() === true
+  }
+
+  #planWiden(): void {
+    if (this.#isWidenPlanned) return
+    this.#isWidenPlanned = true
+    this.#shared.later(promptMs, this.#widen)
+  }
+
+  /** A narrow round has no spare store, so the other voters get a heartbeat if it takes too long. */
+  readonly #widen = (): void => {
+    this.#isWidenPlanned = false
+    const hasOverdue = this.#rounds.widen()
+    if (this.#rounds.hasNarrow) this.#planWiden()
+    if (!hasOverdue) return
+    for (const support of this.#received.values()) support.onRoundOverdue()
+    this.#sendRound()
+    this.#shared.deps.links.flush()
   }
 
   abandonReads(): void {
@@ -142,18 +171,18 @@ export class StoreLeases {
     this.#shared.guarded(() => this.#rounds.settle(this.#shared.env.clock.monotonicMs()))
   }
 
-  /** While the store competes for cores, reads wait for each other as writes do (context/group-commit.ts): messages are a round's cost. */
   readonly #startRound = (): void => {
     const { config, deps, env } = this.#shared
-    if (this.#rounds.expectsMore && config.groupCommitMs > 0 && env.clock.competesForCores?.() === true)
-      this.#roundTimer ??= env.setTimer(roundSpacingMs, this.#onRoundTimer)
+    if (this.#rounds.expectsMore && this.#savesCpu)
+      this.#roundTimer ??= env.setTimer(Math.min(groupWaitMs, config.groupCommitMs), () => this.#onRoundTimer(true))
     else this.#sendRound()
     deps.links.flush()
   }
 
-  readonly #onRoundTimer = (): void => {
+  #onRoundTimer(wasForGroup: boolean): void {
     this.#shared.guarded(() => {
       this.#roundTimer = undefined
+      if (wasForGroup) this.#rounds.onGroupTimeout()
       this.#sendRound()
       this.#shared.deps.links.flush()
     })
@@ -175,7 +204,7 @@ export class StoreLeases {
       // A store whose support has expired gets no round, so the reads that need it must not wait for one.
       if (hasExpired) this.#rounds.settle(nowMs)
     }
-    if (isPostponed) this.#roundTimer ??= env.setTimer(roundSpacingMs, this.#onRoundTimer)
+    if (isPostponed) this.#roundTimer ??= env.setTimer(roundSpacingMs, () => this.#onRoundTimer(false))
     else {
       this.#roundTimer?.cancel()
       this.#roundTimer = undefined

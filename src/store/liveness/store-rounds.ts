@@ -26,6 +26,8 @@ interface Batch {
   /** The sequence number of the store's last heartbeat before them. Only later ones confirm them. */
   readonly after: number
   reads: RoundRead[]
+  /** `narrow`: for one of its reads only a quorum gets the heartbeat. `overdue`: the next call of `widen` requests the others. */
+  reach: 'wide' | 'narrow' | 'overdue'
 }
 
 /**
@@ -53,20 +55,34 @@ export class StoreRounds {
     return this.#batches.length === 0
   }
 
+  get hasNarrow(): boolean {
+    return this.#batches.some(({ reach }) => reach !== 'wide')
+  }
+
+  get isBusy(): boolean {
+    return this.#inFlight >= groupLimits.inFlightMin
+  }
+
   /** Whether clients are probably about to send many more reads, which could share the next round. */
   get expectsMore(): boolean {
     const last = this.#batches[this.#batches.length - 1]
-    if (last?.after !== this.#sequence || this.#inFlight < groupLimits.inFlightMin) return false
+    if (last?.after !== this.#sequence || !this.isBusy) return false
     return last.reads.length < groupLimits.share * this.#inFlight
   }
 
   readonly nextSequence = (): number => ++this.#sequence
 
-  add(read: RoundRead): void {
+  add(read: RoundRead, isNarrow: boolean): void {
     this.#inFlight = Math.max(++this.#waiting, this.#inFlight * groupLimits.decay)
-    const last = this.#batches[this.#batches.length - 1]
-    if (last?.after === this.#sequence) last.reads.push(read)
-    else this.#batches.push({ after: this.#sequence, reads: [read] })
+    let last = this.#batches[this.#batches.length - 1]
+    if (last?.after !== this.#sequence) this.#batches.push((last = { after: this.#sequence, reads: [], reach: 'wide' }))
+    last.reads.push(read)
+    if (isNarrow && last.reach === 'wide') last.reach = 'narrow'
+  }
+
+  /** Call it when a group has waited in vain. If the load has fallen, the next reads must not wait for it too. */
+  onGroupTimeout(): void {
+    this.#inFlight = Math.min(this.#inFlight, 2 * this.#waiting)
   }
 
   /**
@@ -94,6 +110,14 @@ export class StoreRounds {
     this.#batches = this.#batches.filter(({ reads }) => reads.length > 0)
     for (const read of confirmed) read.resume(true)
     for (const read of failed) read.resume(false)
+  }
+
+  /** Requests a round to all voters for the narrow reads that have waited since before the last call. @returns whether there were any */
+  widen(): boolean {
+    const overdue = this.#batches.filter(({ reach }) => reach === 'overdue')
+    for (const batch of this.#batches) batch.reach = batch.reach === 'narrow' ? 'overdue' : 'wide'
+    for (const { reads } of overdue) for (const { promises } of reads) promises.requestRound()
+    return overdue.length > 0
   }
 
   /** Gives up all reads. */

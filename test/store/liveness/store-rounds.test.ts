@@ -257,7 +257,7 @@ t.test('an exception in a point read fails only that read', async t => {
   t.strictSame([read.responses, stores.fatal], [['OtherFailure'], []])
 })
 
-t.test('under load, reads wait up to 1 ms for each other only while their store competes for cores', async t => {
+t.test('under load, reads wait up to 3 ms for each other only while their store competes for cores', async t => {
   const readMsAfter = (inFlight: number, competes: boolean, config = {}): number => {
     const stores = new LeasedStores([], 3, config)
     stores.latencyMs = () => 0.05
@@ -272,6 +272,59 @@ t.test('under load, reads wait up to 1 ms for each other only while their store 
   }
   t.strictSame(
     [readMsAfter(20, true), readMsAfter(20, false), readMsAfter(4, true), readMsAfter(20, true, { groupCommitMs: 0 })],
-    [1, 0, 0, 0],
+    [3, 0, 0, 0],
   )
+})
+
+/** Stores whose first competes for cores, and has just had many reads in flight. */
+function busyStores(stores: LeasedStores, latencyMs: LeasedStores['latencyMs'] = () => 0.05): LeasedStores {
+  stores.latencyMs = latencyMs
+  stores.on(1).env.competesForCores = true
+  stores.world.runFor(1_000)
+  burst(stores)
+  return stores
+}
+
+/** Runs 20 reads at once at store 1. @returns their time, and the stores that got a heartbeat meanwhile */
+function burst(stores: LeasedStores): { ms: number; asked: number[] } {
+  const { world } = stores
+  const fromMs = world.nowMs
+  const asked = new Set<number>()
+  stores.onSend = one => void (one.from.storeId === 1 && asked.add(one.to.storeId))
+  const reads = Array.from({ length: 20 }, () => stores.get(stores.on(1), 'k'))
+  while (!reads.every(read => read.done) && world.step(fromMs + 5_000)) continue
+  if (!reads.every(read => read.done === true && read.error === undefined)) throw new Error(JSON.stringify(reads))
+  return { ms: Math.round(world.nowMs - fromMs), asked: [...asked].sort() }
+}
+
+t.test('a busy store that competes for cores sends a round to only a quorum', async t => {
+  const stores = busyStores(new LeasedStores())
+  t.strictSame(burst(stores), { ms: 0, asked: [2] })
+  stores.on(1).env.competesForCores = false
+  t.strictSame(burst(stores), { ms: 0, asked: [2, 3] })
+
+  const five = new LeasedStores([], 5)
+  for (const store of [4, 5]) five.addLearner(1, store)
+  five.world.runFor(2_000)
+  five.mustOperate(five.change(1, [4, 5], []), ({ peers }) => peers.every(({ role }) => role === 'voter'))
+  t.strictSame(burst(busyStores(five)), { ms: 0, asked: [2, 3] })
+})
+
+t.test('a narrow round avoids a distant store, and is not used if all are distant', async t => {
+  const farFrom2 = (one: RaftEnvelope): number => (one.from.storeId === 2 || one.to.storeId === 2 ? 10 : 0.05)
+  t.strictSame(burst(busyStores(new LeasedStores(), farFrom2)), { ms: 0, asked: [3] })
+  t.strictSame(burst(busyStores(new LeasedStores(), () => 10)), { ms: 20, asked: [2, 3] })
+})
+
+t.test('a store that falls silent delays one narrow round, by at most 10 ms', async t => {
+  const stores = busyStores(new LeasedStores())
+  stores.isolate(2)
+  const { ms } = burst(stores)
+  t.ok(ms >= 5 && ms <= 10, `${ms} ms`)
+  t.strictSame(burst(stores), { ms: 0, asked: [3] })
+})
+
+t.test('after a burst, only the first single read waits for others', async t => {
+  const stores = busyStores(new LeasedStores())
+  t.strictSame([readMs(stores), readMs(stores)], [3, 0])
 })

@@ -19,6 +19,8 @@ const contactTimeouts = 2
 
 /** While a heartbeat awaits its response, the next round waits this long. Nearby stores respond sooner, so more reads share a round. */
 export const roundSpacingMs = 1
+/** A store is *prompt* while it responds to heartbeats within this time. */
+export const promptMs = 5
 
 /** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
 export interface FollowerPromise {
@@ -79,6 +81,8 @@ export class SupportReceived {
   #sentAtMs = -Infinity
   /** Whether a read that needs this store has arrived since the last heartbeat. */
   #isRoundDue = false
+  /** Whether the last response came within `promptMs`, and no read has waited for the store too long since. */
+  #isPrompt = false
   #respondedTick = 0
   #respondedAtMs = -Infinity
   /** `ticks.missed` at the last response. */
@@ -103,6 +107,9 @@ export class SupportReceived {
   }
   get isRoundDue(): boolean {
     return this.#isRoundDue
+  }
+  get isPrompt(): boolean {
+    return this.#isPrompt
   }
   get respondedAtMs(): number {
     return this.#respondedAtMs
@@ -167,6 +174,11 @@ export class SupportReceived {
     this.#isRoundDue = true
   }
 
+  /** Call it when a read has waited too long. The store is to blame if it owes a response. */
+  onRoundOverdue(): void {
+    if (this.#respondedSequence < this.#sequence) this.#isPrompt = false
+  }
+
   /** @returns the heartbeat for the reads that have arrived since the last one, unless it must wait */
   round(nowMs: number): LeaseHeartbeat | undefined {
     // A store that has let its support expire gets only the regular heartbeats.
@@ -215,6 +227,7 @@ export class SupportReceived {
     this.#respondedTick = ticks.now
     this.#respondedMissed = ticks.missed
     this.#respondedAtMs = env.clock.monotonicMs()
+    this.#isPrompt = this.#respondedAtMs - (this.#sessionStartMs + sentMs) <= promptMs
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
     assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
