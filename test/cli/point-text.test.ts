@@ -1,5 +1,5 @@
 import t from 'tap'
-import { parsePoint } from '../../src/cli/backup/point-text.js'
+import { parsePoint, zoneNameOf } from '../../src/cli/backup/point-text.js'
 import { physicalOf } from '../../src/common/ids.js'
 
 const nowMs = Date.parse('2027-01-05T12:00:00Z')
@@ -34,6 +34,12 @@ t.test('a time needs its own zone if that of the machine has no name', async t =
     t.throws(() => parsePoint('2027-07-05 14:03', nowMs, zone), /has no name: add an offset/, String(zone))
     t.same(parsePoint('2027-07-05 14:03Z', nowMs, zone), parse('2027-07-05 14:03Z'))
   }
+})
+
+t.test('TZ names the zone only if it is a name, and not rules or a path', async t => {
+  for (const tz of ['Europe/Berlin', ':Europe/Berlin', 'posix/Europe/Berlin']) t.equal(zoneNameOf(tz), 'Europe/Berlin')
+  for (const tz of ['CET-1CEST,M3.5.0,M10.5.0/3', 'CET-1CEST', 'GMT+3', ':/etc/localtime', ''])
+    t.equal(zoneNameOf(tz), undefined, tz)
 })
 
 t.test('a time that is wrong or ambiguous is refused', async t => {

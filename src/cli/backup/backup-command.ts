@@ -31,7 +31,7 @@ import { printJson, printLine, printNote, printTable } from '../output.js'
 import { checkPlaintext, withKey } from './backup-key.js'
 import { approvePeriod, periodOption, type KeptPeriod } from './kept-period.js'
 import type { LinkOptions } from './link.js'
-import { parsePoint, type TypedPoint } from './point-text.js'
+import { parsePoint, zoneNameOf, type TypedPoint } from './point-text.js'
 import { withRecordedLink } from './recorded.js'
 import { sizeText, withProgressBar, type OnProgress } from './progress-bar.js'
 import { addTaskCommands, timeOf } from './task-commands.js'
@@ -95,8 +95,7 @@ function rateOption(text: string): number {
   return bytes
 }
 
-const pointOption = (text: string): TypedPoint =>
-  parsePoint(text, Date.now(), Intl.DateTimeFormat().resolvedOptions().timeZone)
+const pointOption = (text: string): TypedPoint => parsePoint(text, Date.now(), zoneNameOf(process.env['TZ']))
 
 /** A certificate's name may have a colon, and a keyspace's may not. */
 function grantOption(text: string, before: readonly AllowedGrant[] = []): readonly AllowedGrant[] {

@@ -29,6 +29,18 @@ function atMs(ms: number): WantedPoint {
 }
 
 /**
+ * The name of this machine's zone, if it has one. Node ignores a `TZ` with rules, such as CET-1CEST, and would name the zone of
+ * /etc/localtime instead.
+ */
+export function zoneNameOf(tz: string | undefined): string | undefined {
+  try {
+    return new Intl.DateTimeFormat('en', { timeZone: tz?.replace(/^:?(posix\/)?/, '') }).resolvedOptions().timeZone
+  } catch {
+    return undefined
+  }
+}
+
+/**
  * @param localZone  the zone of a time that names none. undefined: this machine's has no name
  * @throws InvalidArgumentError
  */
