@@ -82,7 +82,8 @@ export function flawOf(round: Round): string | undefined {
   if (lagMs > lagMsMax) return `the load fell ${lagMs.toFixed(0)} ms behind its schedule`
   if (after > capacityGrowthMax * planned)
     return `the capacity grew from ${planned.toFixed(0)} to ${after.toFixed(0)} a second`
-  if (measuresOf(round).goodput > capacityGrowthMax) return 'the overload finished far more than the closed loop'
+  const { goodput, capacity } = measuresOf(round)
+  if (goodput * capacity > capacityGrowthMax * planned) return 'the overload finished far more than the closed loop'
   return undefined
 }
 

@@ -51,12 +51,21 @@ t.test('npm start installs no package that is only a peer, such as TypeScript, a
   t.match(checkout.read('installed'), /^ci --omit=dev --legacy-peer-deps /)
   t.equal(checkout.bootstrap().code, 0)
   t.notMatch(checkout.read('installed'), '--legacy-peer-deps')
-  type Locked = Partial<Record<'peer' | 'dev' | 'optional' | 'devOptional', true>>
+  interface Locked {
+    peer?: true
+    dev?: true
+    devOptional?: true
+    peerDependencies?: object
+    peerDependenciesMeta?: Record<string, { optional?: true }>
+  }
   const { packages } = JSON.parse(checkout.read('package-lock.json')!) as { packages: Record<string, Locked> }
-  const isNeededPeer = ({ peer, dev, optional, devOptional }: Locked): boolean =>
-    peer === true && (dev ?? optional ?? devOptional) === undefined
+  const isInstalled = (one?: Locked): boolean => one !== undefined && !(one.peer ?? one.dev ?? one.devOptional)
+  const neededPeers = Object.values(packages)
+    .filter(isInstalled)
+    .flatMap(one => Object.keys(one.peerDependencies ?? {}).filter(name => !one.peerDependenciesMeta?.[name]?.optional))
+  t.ok(neededPeers.includes('asn1js'))
   t.strictSame(
-    Object.keys(packages).filter(path => isNeededPeer(packages[path]!)),
+    neededPeers.filter(name => !isInstalled(packages[`node_modules/${name}`])),
     [],
   )
 })
