@@ -30,11 +30,13 @@ function atMs(ms: number): WantedPoint {
 
 /**
  * The name of this machine's zone, if it has one. Node ignores a `TZ` with rules, such as CET-1CEST, and would name the zone of
- * /etc/localtime instead.
+ * /etc/localtime instead. It takes an abbreviation for any of its meanings, such as BST for Bangladesh's time.
  */
 export function zoneNameOf(tz: string | undefined): string | undefined {
+  const timeZone = tz?.replace(/^:?(posix\/)?/, '')
+  if (timeZone !== undefined && !/^(UTC|GMT)$|\//.test(timeZone)) return undefined
   try {
-    return new Intl.DateTimeFormat('en', { timeZone: tz?.replace(/^:?(posix\/)?/, '') }).resolvedOptions().timeZone
+    return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone
   } catch {
     return undefined
   }
