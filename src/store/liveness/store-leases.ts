@@ -49,7 +49,7 @@ export class StoreLeases {
   readonly #received = new Map<StoreId, SupportReceived>()
   readonly #given = new Map<StoreId, SupportGiven>()
   readonly #wakes: WakeQueue
-  readonly #rounds = new StoreRounds()
+  readonly #rounds: StoreRounds
   readonly #scheduleRound: () => void
   #roundTimer: Timer | undefined
   #isWidenPlanned = false
@@ -59,6 +59,7 @@ export class StoreLeases {
   constructor(shared: Shared, markDirty: (peer: Peer) => void) {
     this.#shared = shared
     this.#markDirty = markDirty
+    this.#rounds = new StoreRounds(shared.env.knobs)
     this.#scheduleRound = coalesced(shared, this.#startRound)
     this.#wakes = new WakeQueue(shared)
     this.#rations = { working: new TickRation(shared.env), replicating: new TickRation(shared.env) }

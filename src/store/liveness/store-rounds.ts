@@ -1,4 +1,5 @@
 import type { Region } from '../../common/cluster/region.js'
+import { knob, knobValue, type Knobs } from '../../common/knobs.js'
 import type { Peer } from '../replica/peer.js'
 import type { LeaderPromises } from '../replica/promises/leader-promises.js'
 
@@ -15,11 +16,12 @@ export interface RoundRead {
 const groupLimits = {
   /** A group is complete with this share of the reads that clients keep in flight. The rest are still on their way. */
   share: 0.75,
-  /** With fewer reads in flight, a wait would cost more time than it saves. */
-  inFlightMin: 8,
   /** The estimate of the reads in flight shrinks by this factor with each read that does not reach it. */
   decay: 0.995,
 } as const
+
+/** With fewer reads in flight, a wait would cost more time than it saves. */
+const busyKnob = knob('store.round.busy-reads', { usual: 8, least: 1 })
 
 /** The reads that arrived between two heartbeats. */
 interface Batch {
@@ -50,6 +52,11 @@ export class StoreRounds {
   #waiting = 0
   /** The recent maximum of `#waiting`. */
   #inFlight = 0
+  readonly #busyReads: number
+
+  constructor(knobs: Knobs | undefined) {
+    this.#busyReads = knobValue(busyKnob, knobs)
+  }
 
   get isEmpty(): boolean {
     return this.#batches.length === 0
@@ -60,7 +67,7 @@ export class StoreRounds {
   }
 
   get isBusy(): boolean {
-    return this.#inFlight >= groupLimits.inFlightMin
+    return this.#inFlight >= this.#busyReads
   }
 
   /** Whether clients are probably about to send many more reads, which could share the next round. */
@@ -80,9 +87,9 @@ export class StoreRounds {
     if (isNarrow && last.reach === 'wide') last.reach = 'narrow'
   }
 
-  /** Call it when a group has waited in vain. If the load has fallen, the next reads must not wait for it too. */
+  /** Call it when a group has waited in vain, because the load has fallen or the other reads are on a long link. */
   onGroupTimeout(): void {
-    this.#inFlight = Math.min(this.#inFlight, 2 * this.#waiting)
+    this.#inFlight = Math.min(this.#inFlight, 2 * (this.#batches.at(-1)?.reads.length ?? 0))
   }
 
   /**

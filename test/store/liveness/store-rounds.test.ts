@@ -311,8 +311,10 @@ t.test('a busy store that competes for cores sends a round to only a quorum', as
 })
 
 t.test('a narrow round avoids a distant store, and is not used if all are distant', async t => {
-  const farFrom2 = (one: RaftEnvelope): number => (one.from.storeId === 2 || one.to.storeId === 2 ? 10 : 0.05)
-  t.strictSame(burst(busyStores(new LeasedStores(), farFrom2)), { ms: 0, asked: [3] })
+  for (const farMs of [0.5, 10]) {
+    const farFrom2 = (one: RaftEnvelope): number => (one.from.storeId === 2 || one.to.storeId === 2 ? farMs : 0.05)
+    t.strictSame(burst(busyStores(new LeasedStores(), farFrom2)), { ms: 0, asked: [3] })
+  }
   t.strictSame(burst(busyStores(new LeasedStores(), () => 10)), { ms: 20, asked: [2, 3] })
 })
 

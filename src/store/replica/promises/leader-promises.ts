@@ -16,6 +16,9 @@ const requestTicks = 10
  */
 const stallTicks = { promised: 10, unpromised: 3 * requestTicks } as const
 
+/** Stores whose round trips differ by at most this count as equally near. */
+const nearMs = 0.5
+
 const noPromises: readonly FollowerPromise[] = []
 
 const isStalled = ({ status, stalledTicks }: FollowerPromise): boolean =>
@@ -124,12 +127,15 @@ export class LeaderPromises {
     for (const { status, support } of asked) if (status === 'granted') support.requestRound()
   }
 
-  /** Requests heartbeats only to as many prompt stores as a quorum needs. @returns false if there are too few */
+  /** Requests heartbeats only to as many of the nearest prompt stores as a quorum needs. @returns false if there are too few */
   requestNarrowRound(): boolean {
-    if (this.#leader.state?.region.peers !== this.#members) return false
+    let nearestMs = Infinity
+    for (const { status, support } of this.#voting)
+      if (status === 'granted') nearestMs = Math.min(nearestMs, support.promptRoundTripMs)
+    if (nearestMs === Infinity || this.#leader.state?.region.peers !== this.#members) return false
     let missing = this.#quorumOthers
     for (const { status, support } of this.#voting) {
-      if (status !== 'granted' || !support.isPrompt) continue
+      if (status !== 'granted' || support.promptRoundTripMs > nearestMs + nearMs) continue
       support.requestRound()
       if (--missing === 0) return true
     }

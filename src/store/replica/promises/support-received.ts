@@ -21,6 +21,8 @@ const contactTimeouts = 2
 export const roundSpacingMs = 1
 /** A store is *prompt* while it responds to heartbeats within this time. */
 export const promptMs = 5
+/** The estimate of a link's round trip is the least of the recent ones, because the others include queues. It rises by this with each response. */
+const roundTripRiseMs = 0.05
 
 /** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
 export interface FollowerPromise {
@@ -83,6 +85,7 @@ export class SupportReceived {
   #isRoundDue = false
   /** Whether the last response came within `promptMs`, and no read has waited for the store too long since. */
   #isPrompt = false
+  #roundTripMs = Infinity
   #respondedTick = 0
   #respondedAtMs = -Infinity
   /** `ticks.missed` at the last response. */
@@ -108,8 +111,9 @@ export class SupportReceived {
   get isRoundDue(): boolean {
     return this.#isRoundDue
   }
-  get isPrompt(): boolean {
-    return this.#isPrompt
+  /** The round trip of the link; Infinity unless the store is prompt. */
+  get promptRoundTripMs(): number {
+    return this.#isPrompt ? this.#roundTripMs : Infinity
   }
   get respondedAtMs(): number {
     return this.#respondedAtMs
@@ -227,7 +231,9 @@ export class SupportReceived {
     this.#respondedTick = ticks.now
     this.#respondedMissed = ticks.missed
     this.#respondedAtMs = env.clock.monotonicMs()
-    this.#isPrompt = this.#respondedAtMs - (this.#sessionStartMs + sentMs) <= promptMs
+    const tookMs = this.#respondedAtMs - (sequence === this.#sequence ? this.#sentAtMs : sentMs + this.#sessionStartMs)
+    this.#isPrompt = tookMs <= promptMs
+    this.#roundTripMs = Math.min(tookMs, this.#roundTripMs + roundTripRiseMs)
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
     assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
