@@ -55,7 +55,7 @@ export class Table {
   readonly #handles: Record<number, string> = {}
   readonly #kindKeys: Record<string, string> = {}
 
-  /** @param isTyped  a value repeats a clustered primary key, because karst's client reads it there */
+  /** @param isTyped  a value repeats the primary key, as karst's client writes and reads it */
   constructor(
     readonly id: number,
     readonly shape: TableShape,
@@ -89,7 +89,7 @@ export class Table {
     for (const column of allColumns) {
       const cell = cells[column]
       if (isEmpty && !isInKey(column)) cells[column] = null
-      else if (!isInKey(column) || (this.isTyped && !this.hasIntHandles))
+      else if (!isInKey(column) || this.isTyped)
         stored[columnIdOf(column)] = column === 'price' && cell !== null ? { real: Number(cell) } : cell
     }
     return { number, cells, stored: textOf(contents.format === 1 ? rowV1(stored) : rowV2(stored)) }
