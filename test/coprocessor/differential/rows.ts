@@ -55,7 +55,7 @@ export class Table {
   readonly #handles: Record<number, string> = {}
   readonly #kindKeys: Record<string, string> = {}
 
-  /** @param isTyped  a value repeats the primary key, as karst's client writes and reads it */
+  /** @param isTyped  a value has format 2 and repeats the primary key, as karst's client writes and reads it */
   constructor(
     readonly id: number,
     readonly shape: TableShape,
@@ -92,7 +92,7 @@ export class Table {
       else if (!isInKey(column) || this.isTyped)
         stored[columnIdOf(column)] = column === 'price' && cell !== null ? { real: Number(cell) } : cell
     }
-    return { number, cells, stored: textOf(contents.format === 1 ? rowV1(stored) : rowV2(stored)) }
+    return { number, cells, stored: textOf(contents.format === 1 && !this.isTyped ? rowV1(stored) : rowV2(stored)) }
   }
 
   rowKey(number: number): string {
