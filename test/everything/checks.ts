@@ -7,7 +7,7 @@ import { TooOldError } from '../../src/index.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { rows } from '../compat/tidb/kit.js'
 import { gcProbe, type Load, type Point } from './load.js'
-import { assertCleanLog, assertNoPlaintext, restoredTenantText } from './oracles.js'
+import { assertCleanLog, assertNoPlaintext } from './oracles.js'
 import { twoPointsOf, type CheckName } from './plan.js'
 import { checkRota } from './rota.js'
 import { nameOf, Site } from './site.js'
@@ -72,16 +72,12 @@ async function restore(load: Load, own: Own): Promise<string> {
   const { isComplete } = await site.karst<{ isComplete: boolean }>(['backup', 'stop', ...site.pdFlags])
   assert.ok(isComplete, 'the log lacks the latest changes')
   const { files } = await site.karst<{ files: number }>(['backup', 'verify', ...load.location])
-  const points = twoPointsOf(load.points, load.options.seed)
+  const points = twoPointsOf(load.points, load.options.seed, ({ counts }) => counts.has(load.restored!.ledger))
   for (const point of points) await restorePoint(load, point, own)
-  const audits = points.map(point => ({
-    number: load.points.indexOf(point) + 1,
-    hasTenant: point.counts.has(load.restored!.ledger),
-  }))
-  const numbers = audits.map(({ number }) => number).join(' and ')
+  const numbers = points.map(point => load.points.indexOf(point) + 1).join(' and ')
   return (
     `verified the location, whose newest base has ${files} files; ` +
-    `the restores equal audits ${numbers} of ${load.points.length}; ${restoredTenantText(audits)}`
+    `the restores equal audits ${numbers} of ${load.points.length}, and the later one includes the restored tenant`
   )
 }
 
@@ -144,6 +140,8 @@ function logs({ site }: Pick<Load, 'site'>): string {
 export const checks: Record<CheckName, (load: Load, own: Own) => Promise<string> | string> = {
   indexes,
   serializable,
+  expiry: load => load.expiring!.finish(),
+  api: load => load.http!.finish(),
   restore,
   gc,
   regions: compareReplicas,

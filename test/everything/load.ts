@@ -1,10 +1,13 @@
-/** Everything that runs beside the steps: transfers, the rota, audits, index builds, feeds, GC and the continuous backup. */
+/** Everything that runs beside the steps: transfers, the rota, expiring rows, HTTP writes, audits, index builds, feeds, GC and the continuous backup. */
 import { join } from 'node:path'
 import { ts as toTs } from '../../src/common/ids.js'
 import type { TidbProcess } from '../../src/supervisor/tidb-process.js'
 import { patienceMs, waitFor } from '../../src/verify/waiting.js'
 import { scalar, type Sql } from '../compat/tidb/kit.js'
+import type { Own } from './checks.js'
+import { ExpiringRows } from './expiry.js'
 import { ticdcFeed, watchFeed, watchTables, type Feed } from './feeds.js'
+import { HttpWriters } from './http.js'
 import { Ledger } from './ledger.js'
 import { Registers } from './oracles.js'
 import type { Options } from './plan.js'
@@ -48,6 +51,8 @@ export class Load {
   /** It is in the first tenant's keyspace. */
   rota: Rota | undefined
   restored: RestoredTenant | undefined
+  expiring: ExpiringRows | undefined
+  http: HttpWriters | undefined
   gcProbeTs = 0n
   indexBuilds = 0
   readonly #pauseMs: number
@@ -125,6 +130,21 @@ export class Load {
     }
     repeat('the rota', () => this.rota!.turn())
     this.restored = await RestoredTenant.create(this.site, this.options.seed + (3 << 28))
+  }
+
+  /** Starts the parts `expiry` and `api` in a keyspace of their own. Both need an upgraded cluster. */
+  async addApplications(own: Own): Promise<void> {
+    const { site, workers, options } = this
+    const name = 'east'
+    await site.addKeyspace(name)
+    if (options.parts.includes('expiry')) {
+      const rows = (this.expiring = await ExpiringRows.create(await site.connect(name, { keyspace: name })))
+      workers.repeat('expiring rows', 1_000, () => rows.writeAndRead())
+    }
+    if (options.parts.includes('api')) {
+      const http = (this.http = await HttpWriters.start(site, name, own))
+      for (const at of http.writers.keys()) workers.repeat(`HTTP writer ${at}`, 1_000, () => http.readAndWrite(at))
+    }
   }
 
   /** Checks every row of every bank at one timestamp. Every second audit reads from followers. */

@@ -7,20 +7,14 @@ import { folder } from '../../bench/harness/cli-service.js'
 import { ClosedError, InvalidArgumentError } from '../../src/client/errors.js'
 import { encodeBytes } from '../../src/common/encoding/memcomparable.js'
 import type { PeerInfo } from '../../src/wire/messages.js'
+import { assertDeleted, Lifetimes } from './expiry.js'
+import { CountedKey, outcomeOfWrite } from './http.js'
 import { documentOf, Ledger, md5, openingBalance, receiptsKept, type Rows } from './ledger.js'
-import {
-  assertCleanLog,
-  assertNoPlaintext,
-  Copy,
-  keptEntriesText,
-  missedWrites,
-  Registers,
-  restoredTenantText,
-} from './oracles.js'
+import { assertCleanLog, assertNoPlaintext, Copy, keptEntriesText, missedWrites, Registers } from './oracles.js'
 import { optionsOf, partNames, roundsOf, stepNames, twoPointsOf } from './plan.js'
 import { bankRange, storedSecretText } from './tenant.js'
 import { diskMib, memoryMib, openFiles, trendsOf } from './usage.js'
-import { isTransient, Workers } from './workers.js'
+import { isTransient, TransientError, Workers } from './workers.js'
 
 /** A bank that applies transfers one by one, as the tellers do. */
 function bankAfter(counts: readonly number[]): { ledger: Ledger; rows: Rows } {
@@ -148,8 +142,9 @@ t.test('each round has every step once, and a seed repeats the plan', async t =>
   }
   t.strictSame(roundsOf(optionsOf(['--seed', '1'], 2)), hour)
   t.notSame(roundsOf(optionsOf([], 2)), hour)
-  for (let seed = 0; seed < 20; seed++) t.match(twoPointsOf([...'abcde'], seed).join(''), /^[ab][cde]$/)
-  t.throws(() => twoPointsOf(['a'], 1), /two points are needed/)
+  for (let seed = 0; seed < 20; seed++)
+    t.match(twoPointsOf([...'abcde'], seed, point => 'bce'.includes(point)).join(''), /^[ab][ce]$/)
+  t.throws(() => twoPointsOf(['a'], 1, () => true), /two points are needed/)
 })
 
 t.test('the logs are emptied at the same time in the compared quarters, and a reboot has its time', async t => {
@@ -198,7 +193,7 @@ t.test('options', async t => {
 
 t.test('a worker outlasts the errors of faults, and reports wrong results', async t => {
   const sqlError = (errno: number): Error => Object.assign(new Error(`error ${errno}`), { errno, sqlState: 'HY000' })
-  t.strictSame([sqlError(9005), new ClosedError()].map(isTransient), [true, true])
+  t.strictSame([sqlError(9005), new ClosedError(), new TransientError()].map(isTransient), [true, true, true])
   t.notOk([sqlError(8223), new InvalidArgumentError('key'), new TypeError('bug')].some(isTransient))
   const failures: string[] = []
   const workers = new Workers((name, error) => failures.push(`${name}: ${(error as Error).message}`))
@@ -210,15 +205,61 @@ t.test('a worker outlasts the errors of faults, and reports wrong results', asyn
   t.strictSame([calls, [...workers.errors], failures], [3, [['Error: error N', 2]], ['audit: wrong balance']])
 })
 
-t.test('a check that had nothing to check says so', t => {
-  t.match(keptEntriesText(0), /^NOT EXERCISED/)
+t.test('a check that had nothing to check fails', async t => {
+  t.throws(() => keptEntriesText(0), /not exercised/)
   t.match(keptEntriesText(5), /^a log of 5 bytes kept/)
   t.throws(() => keptEntriesText(NaN), /does not report/)
-  const audits = (hasTenant: boolean): Parameters<typeof restoredTenantText>[0] => [
-    { number: 3, hasTenant: true },
-    { number: 8, hasTenant },
-  ]
-  t.match(restoredTenantText(audits(false)), /^NOT EXERCISED: the restored tenant in audit 8,/)
-  t.match(restoredTenantText(audits(true)), /^both include/)
-  t.end()
+  t.throws(() => twoPointsOf([...'abcd'], 1, point => point === 'a'), /not exercised/)
+})
+
+t.test('a row is read until it is due, and is then deleted', async t => {
+  const row = (id: number, ms: number): { id: number; until: Date } => ({ id, until: new Date(ms) })
+  const model = new Lifetimes()
+  for (const one of [row(1, 100), row(2, 100), row(2, 300)]) model.record(one, 'acknowledged')
+  for (const one of [row(1, 400), row(3, 400)]) model.record(one, 'unknown')
+  model.check([row(1, 100), row(2, 300)], 50, 60)
+  model.check([row(1, 100), row(2, 300)], 99, 100)
+  model.check([row(2, 300)], 99, 100)
+  model.check([row(1, 400), row(2, 300), row(3, 400)], 200, 210)
+  t.throws(() => model.check([row(1, 100), row(2, 300)], 100, 110), /row 1 was read at least 0 ms after it was due/)
+  t.throws(() => model.check([row(2, 300)], 90, 99), /row 1 is missing at least 1 ms before/)
+  t.throws(() => model.check([], 200, 210), /row 2 is missing/, 'a renewed row is deleted at its earlier time')
+  t.throws(() => model.check([row(1, 100), row(2, 100)], 50, 60), /row 2 expires at 100/, 'a renewal is lost')
+  t.throws(() => model.check([row(4, 400)], 350, 360), /row 4 expires at 400/, 'a refused insert is stored')
+  assertDeleted([row(1, 101)], 100)
+  t.throws(() => assertDeleted([row(1, 101), row(2, 100)], 100), /1 due rows are still stored, such as row 2/)
+})
+
+t.test('each acknowledged HTTP write applies once, and no refused one', async t => {
+  const model = new CountedKey('k')
+  model.check(undefined, 0)
+  model.record('a', 'acknowledged')
+  model.record('b', 'refused')
+  model.record('c', 'unknown', true)
+  model.check('a', 1)
+  t.throws(() => model.check(undefined, 0), /should be a after 1/, 'a lost write')
+  t.throws(() => model.check('a', 2), /should be a after 1/, 'a write applied twice')
+  for (const value of 'bc') t.throws(() => model.check(value, 2), /should be a after 1/, 'a refused write')
+  t.throws(() => model.record('d', 'acknowledged', true), /stale version/)
+  t.throws(() => model.record('d', 'conflict'), /no write can have changed/)
+  for (const value of 'ef') model.record(value, 'unknown')
+  model.check('a', 1)
+  model.record('g', 'conflict')
+  model.check('e', 2)
+  t.throws(() => model.check('f', 3), /should be e after 2/, 'two writes that checked the same version')
+
+  const outcomeOf = (...statuses: number[]): string =>
+    outcomeOfWrite(
+      statuses.map(status => ({
+        status,
+        text: String(status),
+        body: { error: { code: 'Timeout', message: '', isUndetermined: status === 504 } },
+      })),
+    )
+  t.strictSame(
+    [outcomeOf(200, 503), outcomeOf(504, 200), outcomeOf(504, 409), outcomeOf(504, 503), outcomeOf(503, 429)],
+    ['acknowledged', 'acknowledged', 'conflict', 'unknown', 'refused'],
+  )
+  t.throws(() => outcomeOf(200, 409), /a repeated call got 409/)
+  t.throws(() => outcomeOf(500), /a write got 500/)
 })

@@ -128,20 +128,9 @@ export function assertCleanLog(name: string, log: string): void {
   assert.ok(line === undefined, `${name} has logged: ${line?.substring(0, 1_000)}`)
 }
 
-/** A store keeps entries only once log GC wants to truncate them, which a short reboot may not reach. */
+/** @param keptBytes  the largest size of a log that keeps entries for an absent host */
 export function keptEntriesText(keptBytes: number): string {
   assert.ok(keptBytes >= 0, 'a store does not report the size of its kept entries')
-  return keptBytes > 0
-    ? `a log of ${keptBytes} bytes kept entries for the host, and released them`
-    : 'NOT EXERCISED: kept entries, because no store had any'
-}
-
-/** @param audits  the restored ones, each with whether it has the rows of the restored tenant */
-export function restoredTenantText(
-  audits: readonly { readonly number: number; readonly hasTenant: boolean }[],
-): string {
-  const skipped = audits.filter(({ hasTenant }) => !hasTenant).map(({ number }) => `audit ${number}`)
-  return skipped.length === 0
-    ? 'both include the restored tenant'
-    : `NOT EXERCISED: the restored tenant in ${skipped.join(' and ')}, when it did not exist yet, or restore-tenant was running or had failed`
+  assert.ok(keptBytes > 0, 'not exercised: no store keeps entries for the absent host')
+  return `a log of ${keptBytes} bytes kept entries for the host, and released them`
 }

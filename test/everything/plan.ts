@@ -21,6 +21,8 @@ export const stepNames = [
 export const checkNames = [
   'indexes',
   'serializable',
+  'expiry',
+  'api',
   'restore',
   'gc',
   'regions',
@@ -51,7 +53,9 @@ export const usage = `Usage: npm run compat -- everything [--minutes 60 | --shor
   --regions  adds this many regions before the upgrade. Each is read and written after every step
   --seed     repeats the transfers, the order of the steps, their targets and their lengths, but not their timing
   --cdc      TiCDC's program, which then copies TiDB's tables. Without it, karst's watches do
-  --only     some of: ${partNames.join(' ')}`
+  --only     some of: ${partNames.join(' ')}
+The load of expiry (rows that expire) and of api (writes through karst api) starts after the upgrade from the previous release.
+A part that had nothing to check fails as "not exercised".`
 
 const minutesMax = 1_440
 const regionsMax = 10_000
@@ -132,10 +136,17 @@ export function roundsOf({ minutes, seed, parts }: Options): Round[] {
   })
 }
 
-/** One point from each half of the run. */
-export function twoPointsOf<Point>(points: readonly Point[], seed: number): Point[] {
+/** One point from each half of the run. The later one includes the restored tenant, which the earlier one may precede. */
+export function twoPointsOf<Point>(
+  points: readonly Point[],
+  seed: number,
+  hasTenant: (point: Point) => boolean,
+): Point[] {
   const random = seededRandom(seed)
   const half = Math.floor(points.length / 2)
   if (half === 0) throw new Error(`only ${points.length} audits have succeeded, and two points are needed`)
-  return [points.slice(0, half), points.slice(half)].map(part => part[Math.floor(random() * part.length)]!)
+  const later = points.slice(half).filter(hasTenant)
+  if (later.length === 0)
+    throw new Error("not exercised: no audit of the run's second half includes the restored tenant")
+  return [points.slice(0, half), later].map(part => part[Math.floor(random() * part.length)]!)
 }

@@ -67,6 +67,15 @@ async function keptWithout(site: Site, absent: NodeProcess): Promise<number> {
   return Math.max(...sizes)
 }
 
+/** Log GC considers a region only once it has some hundred entries, which the load of a short reboot may not write. This adds them. */
+export function untilKept(site: Site, absent: NodeProcess): Promise<string> {
+  const poll = async (): Promise<string> => {
+    for (let count = 0; count < 64; count++) await site.admin.client.raw.put('log-filler', '')
+    return keptEntriesText(await keptWithout(site, absent))
+  }
+  return waitFor('kept entries', patienceMs, poll, 200)
+}
+
 async function untilNothingKept(site: Site): Promise<void> {
   const poll = async (): Promise<true> => {
     const kept = await site.metrics(keptMetric)
@@ -87,9 +96,9 @@ export async function reboot({ site, workers, spread }: Load, { host, forMs }: S
   try {
     for (const one of [node, member]) assert.equal(await site.processes.stop(one), 0, `the exit code of ${nameOf(one)}`)
     await Promise.all([sleep(forMs), workers.progress().then(() => spread?.visit())])
+    kept = await untilKept(site, node)
     await workers.progress()
     goal = await replicasOn(site, site.nodes[0]!)
-    kept = keptEntriesText(await keptWithout(site, node))
     offset = readFileSync(site.processes.logPath(node)).length
   } finally {
     for (const one of [member, node]) site.launch(one)

@@ -153,16 +153,20 @@ export class Run {
     }
     this.#begin('adding tenants')
     await load.addTenants()
+    await load.addApplications(this.#own)
     await this.#recover(load)
     return load
   }
 
-  /** After each step: the cluster is whole, every worker succeeds again, the log catches up, and so does every feed, which equals its source. */
+  /**
+   * After each step: the cluster is whole, every worker succeeds again, due rows are deleted, the log catches up, and so does every feed,
+   * which equals its source.
+   */
   async #recover(load: Load): Promise<void> {
     await load.site.untilWhole()
     await load.workers.progress()
     await load.spread?.visit()
-    await Promise.all([load.compareFeeds(), load.untilLogged()])
+    await Promise.all([load.compareFeeds(), load.untilLogged(), load.expiring?.untilDeleted()])
     const figures = Object.entries(this.#figuresOf(load.site)).slice(0, 3)
     this.#say(`  ${load.summary}; ${figures.map(([name, value]) => `${value} ${name}`).join(', ')}`)
   }

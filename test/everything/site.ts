@@ -194,6 +194,14 @@ export class Site {
     return tidb.kill()
   }
 
+  /** Creates a keyspace, and a certificate of the same name that may use only that keyspace. @returns its id */
+  async addKeyspace(name: string): Promise<number> {
+    const { keyspace } = await this.ctl<{ keyspace: { id: number } }>('keyspace', 'create', name)
+    await this.ctl('grant', 'add', name, name)
+    await this.ca.issue(name)
+    return keyspace.id
+  }
+
   /** A client with the certificate of this name. The site closes it. */
   async connect(name: string, options: Omit<ConnectOptions, 'pd' | 'tls'> = {}): Promise<KarstClient> {
     const client = await connect({ pd: this.processes.pdAddresses, tls: this.ca.filesOf(name), ...options })

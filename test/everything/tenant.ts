@@ -27,14 +27,12 @@ export class Tenant {
   /** The keyspace and the certificate get the ledger's name. */
   static async create(site: Site, ledger: Ledger): Promise<Tenant> {
     const { name } = ledger
-    const { keyspace } = await site.ctl<{ keyspace: { id: number } }>('keyspace', 'create', name)
-    await site.ctl('grant', 'add', name, name)
-    await site.ca.issue(name)
+    const keyspace = await site.addKeyspace(name)
     const client = await site.connect(name, { keyspace: name })
     await client.transact(async txn => {
       for (const [key, value] of ledger.rowsAfter(ledger.acknowledged)) await txn.put(bankRange.prefix + key, value)
     })
-    return new Tenant(ledger, keyspace.id, client)
+    return new Tenant(ledger, keyspace, client)
   }
 
   /** Even tellers use pessimistic transactions, and odd ones optimistic transactions. */

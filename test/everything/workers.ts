@@ -15,10 +15,13 @@ const unexpectedCodes: readonly string[] = [
   'Unsupported',
 ]
 
+/** A failure that a fault can explain, where no client library reports it with an error of its own. */
+export class TransientError extends Error {}
+
 /** Whether a fault or a conflict can explain the error. One that persists still fails the run, because its worker makes no progress. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof KarstError) return !unexpectedCodes.includes(error.code)
-  if (error instanceof PdUnavailableError) return true
+  if (error instanceof PdUnavailableError || error instanceof TransientError) return true
   const { errno = 0, sqlState, fatal } = error as { errno?: number; sqlState?: string; fatal?: boolean }
   // mysql2 marks a lost connection as fatal.
   return fatal === true || (sqlState !== undefined && !inconsistencyErrnos.includes(errno))
