@@ -13,6 +13,7 @@ import { transportLimits } from '../limits.js'
 import { isFromLoopback, originRefusal } from '../auth/loopback.js'
 import { refusalCodeHeader, refusalHeader } from '../tls/tls-errors.js'
 import type { TlsAcceptor } from '../tls/acceptor.js'
+import { receiveMessages } from './ws-fast-path.js'
 import { messageToClient } from './ws-message.js'
 import { realTime } from '../../common/real-time.js'
 
@@ -182,7 +183,7 @@ export class WsListener implements Listener {
       accepted.onGone(failure || reason.toString() || `closed with code ${code}`)
     })
     accepted.handler = this.#accept(accepted)
-    ws.on('message', (message: Buffer, isBinary) => {
+    receiveMessages(ws, tcp, transportLimits.pieceBytesMax, (message, isBinary) => {
       socket.isAlive = true
       accepted.onMessage(message, isBinary)
     })

@@ -2,10 +2,10 @@ import { writeU32 } from '../../common/encoding/u32.js'
 import { transportLimits } from '../limits.js'
 
 /** FIN and "binary" (RFC 6455 §5.2). */
-const binaryMessage = 0x82
+export const binaryMessage = 0x82
 /** Clients use a mask of zeros, which leaves the payload unchanged. Masking protects proxies from browsers, and this is not a browser. */
-const masked = 0x80
-const maskBytes = 4
+export const masked = 0x80
+export const maskBytes = 4
 
 /**
  * Builds a WebSocket message for a client, with header and payload in one buffer. `ws` would use two writes and a gather, which
@@ -40,7 +40,7 @@ export function controlToServer(kind: keyof typeof controls, payload: Uint8Array
   return Buffer.concat([Uint8Array.of(controls[kind], masked | payload.length, 0, 0, 0, 0), payload])
 }
 
-const headerBytes = (payloadBytes: number): number => (payloadBytes < 126 ? 2 : payloadBytes < 1 << 16 ? 4 : 10)
+export const headerBytes = (payloadBytes: number): number => (payloadBytes < 126 ? 2 : payloadBytes < 1 << 16 ? 4 : 10)
 
 /** @returns the offset after the message */
 function putMessage(out: Buffer, at: number, payload: Uint8Array, mask: typeof masked | 0): number {
