@@ -107,8 +107,8 @@ ReadRunner::Pass ReadRunner::RunPass(ColdRead& read, const ReadInput& input, siz
   Run(read, input);
   read.passes++;
   if (!scope.hasRefused()) {
-    const bool isScan = read.kind != ColdRead::kOne && keys == 0;
-    read.wasResident = !isScan && read.lane == Lane::kNew && !scope.mayHaveWaited() && scope.blocks() <= knobs.loopReadBlocks;
+    const bool isPlainGet = read.kind == ColdRead::kOne || read.kind == ColdRead::kMany;
+    read.wasResident = isPlainGet && read.lane == Lane::kNew && !scope.mayHaveWaited() && scope.blocks() <= knobs.loopReadBlocks;
     return Pass::kFinished;
   }
   if (keys > 1) StartEachKey(read, keys, scope);

@@ -54,7 +54,7 @@ struct ColdRead {
   Failure failure;
   /** From files: they were not in the block cache. */
   int32_t blocksRead = 0;
-  /** The page cache had all of those blocks, and the event loop could have read them: they were few, and not a scan's. */
+  /** The page cache had all of those blocks, and the event loop could have read them: they were few, and a plain get's. */
   bool wasResident = false;
 
   Lane lane = Lane::kNew;

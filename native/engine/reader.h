@@ -40,7 +40,10 @@ class OnLoop {
 /** @param snapshot 0 = now */
 Failure ReaderOf(napi_env env, int32_t handle, int32_t snapshot, int32_t cf, Reader* reader);
 
-/** A scan reads a block of each level. On the event loop that would take longer than the hand-over to a read thread saves. */
+/**
+ * A scan, and an MVCC read's seek, read a block of each level. On the event loop that would take longer than the hand-over to a read
+ * thread saves.
+ */
 enum class PageCache : uint8_t { kUse, kSkip };
 
 /** @returns false: the answer is kCold */

@@ -3,7 +3,6 @@
 #include "../common/env_state.h"
 #include "../common/modules.h"
 #include "mvcc_reader.h"
-#include "../engine/key_batch.h"
 #include "../engine/reader.h"
 
 namespace karst {
@@ -27,8 +26,7 @@ napi_value RecordsRead(napi_env env, napi_callback_info info) {
     reader.options.snapshot = reader.snapshot->snapshot;
   }
   const Slice request(reinterpret_cast<const char*>(state.arena), requestBytes);
-  const PageCache pageCache = KeyBatch::OfRecords(request).keys > 0 ? PageCache::kUse : PageCache::kSkip;
-  if (!LookIn(args.Int(3), &reader, pageCache)) return Int(env, kCold);
+  if (!LookIn(args.Int(3), &reader, PageCache::kSkip)) return Int(env, kCold);
   const Sink sink{state.arena + requestBytes, state.arenaBytes - requestBytes, &state.spill};
   int32_t answer = 0;
   Failure failure = ReadRecords(*reader.engine, reader.options, reader.snapshot.get(), request, nullptr, sink, &answer);

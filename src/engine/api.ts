@@ -67,7 +67,7 @@ export type Hot<T> = T | 'cold'
 /**
  * The callback of an asynchronous read. Error codes: io, corruption, closed.
  * @param blocksRead  blocks read from files, if any
- * @param wasResident  they were few, all in the page cache and not a scan's, so the `try…` form could have read them
+ * @param wasResident  they were few, all in the page cache and a plain get's, so the `try…` form could have read them
  */
 export type ReadDone<T> = (result: Result<T, StorageError>, blocksRead?: number, wasResident?: boolean) => void
 
@@ -80,7 +80,7 @@ export interface PendingRead {
  * Each read has three forms:
  *
  * - `get`, `multiGet` and `scan` may block on the disk. They are for start-up, recovery and tests.
- * - `try…` uses only the memtables, the caches and, except in a scan, a few blocks of the page cache. It skips a bounded number
+ * - `try…` uses only the memtables, the caches and, in a plain get, a few blocks of the page cache. It skips a bounded number
  *   of deleted keys.
  * - `…Later` runs on a read thread, and sees the state at the time of the call (or of the snapshot). `done` runs once, in a later turn.
  *   The call returns undefined if the read queue is full.

@@ -54,9 +54,9 @@ t.test('nor does a batch that waits in a queue that moves', async t => {
   t.equal(observed['progressInQueue'], 4, 'its two slices alone give at most three values')
 })
 
-t.test('the event loop reads the page cache except for scans, and never waits for the disk', async t => {
+t.test('the event loop reads the page cache only for raw gets, and never waits for the disk', async t => {
   for (const [name, seen] of Object.entries(observed['onLoop'] as object))
-    t.strictSame(seen, { isAbsentCold: true, waits: 0, isResidentRead: !name.endsWith('scan') }, name)
+    t.strictSame(seen, { isAbsentCold: true, waits: 0, isResidentRead: name === 'raw get' }, name)
 })
 
 t.test('the event loop limits its blocks, and seldom tries while the page cache misses', async t => {
