@@ -112,10 +112,14 @@ export class ExpiringRows {
   /** Waits until PD has deleted all rows that are due now. That bounds the stored rows, although a fault may delay the deletion. */
   async untilDeleted(): Promise<void> {
     const dueMs = Date.now()
+    const laterId = this.#nextId
     const poll = async (): Promise<true> => {
       const stored = await this.table.query(this.client.snapshot()).toArray({ withExpired: true })
       this.#counts.storedMax = Math.max(this.#counts.storedMax, stored.length)
-      assertDeleted(stored, dueMs)
+      assertDeleted(
+        stored.filter(({ id }) => id < laterId),
+        dueMs,
+      )
       return true
     }
     await waitFor('the deletion of the due rows', patienceMs, poll, 1_000)

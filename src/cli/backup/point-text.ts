@@ -34,7 +34,7 @@ function atMs(ms: number): WantedPoint {
  */
 export function zoneNameOf(tz: string | undefined): string | undefined {
   const timeZone = tz?.replace(/^:?(posix\/)?/, '')
-  if (timeZone !== undefined && !/^(UTC|GMT)$|\//.test(timeZone)) return undefined
+  if (timeZone !== undefined && !/^(UTC$|GMT$|[A-Z].*\/)/.test(timeZone)) return undefined
   try {
     return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone
   } catch {

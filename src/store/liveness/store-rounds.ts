@@ -50,7 +50,9 @@ export class StoreRounds {
   #sequence = 0
   #batches: Batch[] = []
   #waiting = 0
-  /** The recent maximum of `#waiting`. */
+  /** The waiting reads that have outlasted a group's wait, as on a long link. Their clients are not about to send more. */
+  #slow = 0
+  /** The recent maximum of `#waiting`, without the slow ones. */
   #inFlight = 0
   readonly #busyReads: number
 
@@ -80,7 +82,8 @@ export class StoreRounds {
   readonly nextSequence = (): number => ++this.#sequence
 
   add(read: RoundRead, isNarrow: boolean): void {
-    this.#inFlight = Math.max(++this.#waiting, this.#inFlight * groupLimits.decay)
+    this.#slow = Math.min(this.#slow, this.#waiting)
+    this.#inFlight = Math.max(++this.#waiting - this.#slow, this.#inFlight * groupLimits.decay)
     let last = this.#batches[this.#batches.length - 1]
     if (last?.after !== this.#sequence) this.#batches.push((last = { after: this.#sequence, reads: [], reach: 'wide' }))
     last.reads.push(read)
@@ -89,7 +92,9 @@ export class StoreRounds {
 
   /** Call it when a group has waited in vain, because the load has fallen or the other reads are on a long link. */
   onGroupTimeout(): void {
-    this.#inFlight = Math.min(this.#inFlight, 2 * (this.#batches.at(-1)?.reads.length ?? 0))
+    const grouped = this.#batches.at(-1)?.reads.length ?? 0
+    this.#slow = this.#waiting - grouped
+    this.#inFlight = Math.min(this.#inFlight, 2 * grouped)
   }
 
   /**

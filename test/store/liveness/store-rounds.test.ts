@@ -330,3 +330,19 @@ t.test('after a burst, only the first single read waits for others', async t => 
   const stores = busyStores(new LeasedStores())
   t.strictSame([readMs(stores), readMs(stores)], [3, 0])
 })
+
+t.test('reads that are on a long link make only one later read wait for a group', async t => {
+  const stores = busyStores(new LeasedStores(), () => 35)
+  const { world } = stores
+  for (let reads = 0; reads < 20; reads++) stores.get(stores.on(1), 'k')
+  const sentAfterMs = (): number => {
+    world.runFor(5)
+    const fromMs = world.nowMs
+    let isSent = false
+    stores.onSend = one => void (isSent ||= one.from.storeId === 1 && !isResponse(one))
+    stores.get(stores.on(1), 'k')
+    while (!isSent && world.step(fromMs + 10)) continue
+    return Math.round(world.nowMs - fromMs)
+  }
+  t.strictSame([sentAfterMs(), sentAfterMs(), sentAfterMs()], [3, 0, 0])
+})
