@@ -8,7 +8,7 @@ export { Aggregate, AggregateQuery, BatchOptions, ColumnSpec, ColumnSpecs, Colum
 /**
  * The callback of an asynchronous read. Error codes: io, corruption, closed.
  * @param blocksRead  blocks read from files, if any
- * @param wasResident  they were few, all in the page cache and not a scan's, so the `try…` form could have read them
+ * @param wasResident  they were few, all in the page cache and a plain get's, so the `try…` form could have read them
  */
 type ReadDone<T> = (result: Result<T, StorageError>, blocksRead?: number, wasResident?: boolean) => void;
 /** Kinds of small state records, which are written in the same group commit as entries. */

@@ -169,7 +169,11 @@ const scenarios: Record<string, () => Promise<unknown>> = {
         const isAbsentCold = absent.tryNow() === 'cold'
         const waits = disk.get('mainThreadWaits') + tableReads().countOnLoop - before.countOnLoop
         disk.set('micros', 0)
-        return { isAbsentCold, waits, isResidentRead: areRight([resident], [resident.tryNow()]) }
+        const tried = resident.tryNow()
+        const wasResident = await new Promise(resolve =>
+          readOf(engine, slots(5, 1)[0]!).later((_result, _blocks, was) => resolve(was === true)),
+        )
+        return { isAbsentCold, waits, resident: tried === 'cold' ? tried : areRight([resident], [tried]), wasResident }
       }),
     ),
 

@@ -56,7 +56,11 @@ t.test('nor does a batch that waits in a queue that moves', async t => {
 
 t.test('the event loop reads the page cache only for raw gets, and never waits for the disk', async t => {
   for (const [name, seen] of Object.entries(observed['onLoop'] as object))
-    t.strictSame(seen, { isAbsentCold: true, waits: 0, isResidentRead: name === 'raw get' }, name)
+    t.strictSame(
+      seen,
+      { isAbsentCold: true, waits: 0, resident: name === 'raw get' || 'cold', wasResident: name === 'raw get' },
+      name,
+    )
 })
 
 t.test('the event loop limits its blocks, and seldom tries while the page cache misses', async t => {

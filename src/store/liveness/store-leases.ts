@@ -135,7 +135,7 @@ export class StoreLeases {
     const { region, promises } = leader
     assert(region !== undefined && promises !== undefined, 'only a leader with promises starts a round')
     const isNarrow = this.#savesCpu && promises.requestNarrowRound()
-    this.#rounds.add({ peer: leader, region, promises, resume }, isNarrow)
+    this.#rounds.add({ peer: leader, region, promises, resume }, isNarrow, this.#shared.env.clock.monotonicMs())
     if (isNarrow) this.#planWiden()
     else promises.requestRound()
     this.#scheduleRound()

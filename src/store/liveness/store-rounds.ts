@@ -18,6 +18,8 @@ const groupLimits = {
   share: 0.75,
   /** The estimate of the reads in flight shrinks by this factor with each read that does not reach it. */
   decay: 0.995,
+  /** Reads that have waited this long are slow, as on a long link. Their clients are not about to send more. */
+  slowMs: 10,
 } as const
 
 /** With fewer reads in flight, a wait would cost more time than it saves. */
@@ -27,6 +29,7 @@ const busyKnob = knob('store.round.busy-reads', { usual: 8, least: 1 })
 interface Batch {
   /** The sequence number of the store's last heartbeat before them. Only later ones confirm them. */
   readonly after: number
+  readonly sinceMs: number
   reads: RoundRead[]
   /** `narrow`: for one of its reads only a quorum gets the heartbeat. `overdue`: the next call of `widen` requests the others. */
   reach: 'wide' | 'narrow' | 'overdue'
@@ -49,10 +52,7 @@ export const roundsUntilMs = (peer: Peer): number =>
 export class StoreRounds {
   #sequence = 0
   #batches: Batch[] = []
-  #waiting = 0
-  /** The waiting reads that have outlasted a group's wait, as on a long link. Their clients are not about to send more. */
-  #slow = 0
-  /** The recent maximum of `#waiting`, without the slow ones. */
+  /** The recent maximum of the waiting reads, without the slow ones. */
   #inFlight = 0
   readonly #busyReads: number
 
@@ -81,20 +81,22 @@ export class StoreRounds {
 
   readonly nextSequence = (): number => ++this.#sequence
 
-  add(read: RoundRead, isNarrow: boolean): void {
-    this.#slow = Math.min(this.#slow, this.#waiting)
-    this.#inFlight = Math.max(++this.#waiting - this.#slow, this.#inFlight * groupLimits.decay)
-    let last = this.#batches[this.#batches.length - 1]
-    if (last?.after !== this.#sequence) this.#batches.push((last = { after: this.#sequence, reads: [], reach: 'wide' }))
+  add(read: RoundRead, isNarrow: boolean, nowMs: number): void {
+    const batches = this.#batches
+    let last = batches[batches.length - 1]
+    if (last?.after !== this.#sequence)
+      batches.push((last = { after: this.#sequence, sinceMs: nowMs, reads: [], reach: 'wide' }))
     last.reads.push(read)
     if (isNarrow && last.reach === 'wide') last.reach = 'narrow'
+    let recent = 0
+    for (let at = batches.length - 1; at >= 0 && nowMs - batches[at]!.sinceMs < groupLimits.slowMs; at--)
+      recent += batches[at]!.reads.length
+    this.#inFlight = Math.max(recent, this.#inFlight * groupLimits.decay)
   }
 
-  /** Call it when a group has waited in vain, because the load has fallen or the other reads are on a long link. */
+  /** Call it when a group has waited in vain. If the load has fallen, the next reads must not wait for it too. */
   onGroupTimeout(): void {
-    const grouped = this.#batches.at(-1)?.reads.length ?? 0
-    this.#slow = this.#waiting - grouped
-    this.#inFlight = Math.min(this.#inFlight, 2 * grouped)
+    this.#inFlight = Math.min(this.#inFlight, 2 * (this.#batches.at(-1)?.reads.length ?? 0))
   }
 
   /**
@@ -117,7 +119,6 @@ export class StoreRounds {
       batch.reads = waiting
     }
     if (confirmed.length === 0 && failed.length === 0) return
-    this.#waiting -= confirmed.length + failed.length
     // A read that resumes may add another.
     this.#batches = this.#batches.filter(({ reads }) => reads.length > 0)
     for (const read of confirmed) read.resume(true)
@@ -134,7 +135,6 @@ export class StoreRounds {
 
   /** Gives up all reads. */
   abandon(): void {
-    this.#waiting = 0
     for (const { reads } of this.#batches.splice(0)) for (const read of reads) read.resume(false)
   }
 }

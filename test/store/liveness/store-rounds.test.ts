@@ -344,5 +344,5 @@ t.test('reads that are on a long link make only one later read wait for a group'
     while (!isSent && world.step(fromMs + 10)) continue
     return Math.round(world.nowMs - fromMs)
   }
-  t.strictSame([sentAfterMs(), sentAfterMs(), sentAfterMs()], [3, 0, 0])
+  t.strictSame(Array.from({ length: 20 }, sentAfterMs), [3, ...Array<number>(19).fill(0)])
 })
