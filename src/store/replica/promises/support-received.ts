@@ -21,7 +21,7 @@ const contactTimeouts = 2
 export const roundSpacingMs = 1
 /** A store is *prompt* while it responds to heartbeats within this time. */
 export const promptMs = 5
-/** The estimate of a link's round trip is the least of the recent ones, because the others include queues. It rises by this with each response. */
+/** A link's round trip is taken as the shortest recent one, because the others include queues. It rises by this with each response. */
 const roundTripRiseMs = 0.05
 
 /** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
