@@ -39,7 +39,16 @@ t.test('a time needs its own zone if that of the machine has no name', async t =
 t.test('TZ names the zone only if it is a name, and not rules or a path', async t => {
   for (const tz of ['Europe/Berlin', ':Europe/Berlin', 'posix/Europe/Berlin']) t.equal(zoneNameOf(tz), 'Europe/Berlin')
   t.equal(zoneNameOf('UTC'), 'UTC')
-  for (const tz of ['CET-1CEST,M3.5.0,M10.5.0/3', 'CET-1CEST', 'GMT+3', 'BST', 'europe/berlin', ':/etc/localtime', ''])
+  for (const tz of [
+    'CET-1CEST,M3.5.0,M10.5.0/3',
+    'CET-1CEST',
+    'GMT+3',
+    'BST',
+    'europe/berlin',
+    'Europe/berlin',
+    ':/etc/localtime',
+    '',
+  ])
     t.equal(zoneNameOf(tz), undefined, tz)
 })
 

@@ -36,7 +36,9 @@ export function zoneNameOf(tz: string | undefined): string | undefined {
   const timeZone = tz?.replace(/^:?(posix\/)?/, '')
   if (timeZone !== undefined && !/^(UTC$|GMT$|[A-Z].*\/)/.test(timeZone)) return undefined
   try {
-    return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone
+    const name = new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone
+    // Intl ignores case, but the system takes a name in the wrong case for UTC.
+    return name !== timeZone && name.toLowerCase() === timeZone?.toLowerCase() ? undefined : name
   } catch {
     return undefined
   }
