@@ -38,7 +38,7 @@ t.test('a time needs its own zone if that of the machine has no name', async t =
 
 t.test('TZ names the zone only if it is a name, and not rules or a path', async t => {
   for (const tz of ['Europe/Berlin', ':Europe/Berlin', 'posix/Europe/Berlin']) t.equal(zoneNameOf(tz), 'Europe/Berlin')
-  t.equal(zoneNameOf('UTC'), 'UTC')
+  for (const tz of ['UTC', 'GMT', 'Etc/UTC', 'Asia/Kolkata', 'US/Eastern']) t.equal(zoneNameOf(tz), tz)
   for (const tz of [
     'CET-1CEST,M3.5.0,M10.5.0/3',
     'CET-1CEST',
@@ -46,6 +46,8 @@ t.test('TZ names the zone only if it is a name, and not rules or a path', async 
     'BST',
     'europe/berlin',
     'Europe/berlin',
+    'Asia/kolkata',
+    'US/eastern',
     ':/etc/localtime',
     '',
   ])

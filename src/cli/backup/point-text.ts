@@ -33,12 +33,12 @@ function atMs(ms: number): WantedPoint {
  * /etc/localtime instead. It takes an abbreviation for any of its meanings, such as BST for Bangladesh's time.
  */
 export function zoneNameOf(tz: string | undefined): string | undefined {
-  const timeZone = tz?.replace(/^:?(posix\/)?/, '')
-  if (timeZone !== undefined && !/^(UTC$|GMT$|[A-Z].*\/)/.test(timeZone)) return undefined
+  if (tz === undefined) return new Intl.DateTimeFormat().resolvedOptions().timeZone
+  const name = tz.replace(/^:?(posix\/)?/, '')
+  if (!/^(UTC$|GMT$|.+\/)/.test(name)) return undefined
   try {
-    const name = new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone
-    // Intl ignores case, but the system takes a name in the wrong case for UTC.
-    return name !== timeZone && name.toLowerCase() === timeZone?.toLowerCase() ? undefined : name
+    // Temporal corrects the case of a name, but the system takes a name in the wrong case for UTC.
+    return new (temporal().ZonedDateTime)(0n, name).timeZoneId === name ? name : undefined
   } catch {
     return undefined
   }
