@@ -54,12 +54,8 @@ class CheckedIterator final : public rocksdb::Iterator {
   }
 
   rocksdb::Status status() const override {
+    if (noWait_ != nullptr && noWait_->hasRefused()) return rocksdb::Status::Incomplete();
     const rocksdb::Status own = it_->status();
-    if (noWait_ != nullptr) {
-      // As in GetRow.
-      const bool hasFailed = hasMissed_ || (!own.ok() && !own.IsIncomplete());
-      if (noWait_->hasRefused() || (noWait_->isOnLoop() && hasFailed)) return rocksdb::Status::Incomplete();
-    }
     if (!hasMissed_ || (!own.ok() && !own.IsIncomplete())) return own;
     if (tier_ == rocksdb::kBlockCacheTier) return rocksdb::Status::Incomplete();
     return rocksdb::Status::Corruption("a block or a file of the range cannot be read");
