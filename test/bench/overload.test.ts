@@ -56,10 +56,13 @@ t.test('a round that did not offer its load is named, and is not counted', async
   t.strictSame([isMet, sectionOf([result], 4).isMet], [true, false])
 })
 
-t.test('a round that finishes far more than the measured capacity is invalid', async t => {
-  const flood = account(slots([100, 40]), slots([100, 40]))
-  const { notes } = sectionOf([{ row: 'put', system: 'TiKV', rounds: [{ ...roundOf(0), flood }] }], 1)
-  t.match(notes.join('\n'), /round 1 is invalid.*far more than the closed loop/)
+t.test('a round that finishes a third more than the planned capacity is invalid', async t => {
+  const notesAt = (perSlot: number): string => {
+    const flood = account(slots([100, 40]), slots([100, perSlot]))
+    return sectionOf([{ row: 'put', system: 'TiKV', rounds: [{ ...roundOf(0), flood }] }], 1).notes.join('\n')
+  }
+  t.notMatch(notesAt(10), /is invalid/)
+  t.match(notesAt(11), /round 1 is invalid.*far more than the closed loop/)
 })
 
 t.test("a failed call of the loader fails karst's row, but not the peer's", async t => {
