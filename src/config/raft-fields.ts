@@ -88,7 +88,7 @@ export const raftFields: readonly Field[] = [
     isLive: true,
     doc:
       'While a store with many writes in flight competes for cores, a write waits up to this long to share its replication with others. ' +
-      'A read without a timestamp likewise waits up to 3ms to share its confirmation, which goes to only a quorum. 0s turns all that off.',
+      'A read without a timestamp likewise waits up to 3ms to share its confirmation. With 0s, neither waits.',
   },
   {
     key: 'raftstore.raft-max-inflight-msgs',

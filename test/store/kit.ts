@@ -110,7 +110,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   /** Sees every raft message that leaves a store. */
   onSend: ((envelope: RaftEnvelope) => void) | undefined
   /** The time that a Raft message takes. */
-  latencyMs: (envelope: RaftEnvelope) => number = () => 0.2 + this.world.random()
+  latencyMs = (): number => 0.2 + this.world.random()
   /** Messages that do not arrive. */
   keeps: ((envelope: RaftEnvelope) => boolean) | undefined
   /** What arrives of a block of a raft snapshot; or the connection breaks, before it arrives or before its answer does. */
@@ -250,7 +250,7 @@ export class StoreCluster implements Pick<StorePd, 'askSplit'> {
   #send(from: StoreId, to: StoreId, envelope: RaftEnvelope): boolean {
     this.onSend?.(envelope)
     if (this.keeps?.(envelope) === true) return true
-    this.world.at(this.world.nowMs + this.latencyMs(envelope), () => {
+    this.world.at(this.world.nowMs + this.latencyMs(), () => {
       if (!this.isCut(from, to)) this.machines[to - 1]?.store?.onRaft(envelope)
     })
     return true

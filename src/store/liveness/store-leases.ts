@@ -9,7 +9,7 @@ import { LeaderPromises } from '../replica/promises/leader-promises.js'
 import type { PairTiming } from '../replica/promises/lease-timing.js'
 import { StoreRounds } from './store-rounds.js'
 import { SupportGiven } from './support-given.js'
-import { promptMs, roundSpacingMs, SupportReceived } from '../replica/promises/support-received.js'
+import { roundSpacingMs, SupportReceived } from '../replica/promises/support-received.js'
 import { TickRation } from '../replica/promises/tick-ration.js'
 import { WakeQueue } from './wake-queue.js'
 import { coalesced } from '../context/guard.js'
@@ -52,7 +52,6 @@ export class StoreLeases {
   readonly #rounds: StoreRounds
   readonly #scheduleRound: () => void
   #roundTimer: Timer | undefined
-  #isWidenPlanned = false
   /** Leaders with requests do not wait behind those that only have a lagging follower. */
   readonly #rations: Readonly<Record<'working' | 'replicating', TickRation>>
 
@@ -134,34 +133,9 @@ export class StoreLeases {
   confirm(leader: Peer, resume: (isConfirmed: boolean) => void): void {
     const { region, promises } = leader
     assert(region !== undefined && promises !== undefined, 'only a leader with promises starts a round')
-    const isNarrow = this.#savesCpu && promises.requestNarrowRound()
-    this.#rounds.add({ peer: leader, region, promises, resume }, isNarrow, this.#shared.env.clock.monotonicMs())
-    if (isNarrow) this.#planWiden()
-    else promises.requestRound()
+    this.#rounds.add({ peer: leader, region, promises, resume }, this.#shared.env.clock.monotonicMs())
+    promises.requestRound()
     this.#scheduleRound()
-  }
-
-  /** Whether rounds trade latency for fewer messages, which are their cost. Writes do the same (context/group-commit.ts). */
-  get #savesCpu(): boolean {
-    const { config, env } = this.#shared
-    return this.#rounds.isBusy && config.groupCommitMs > 0 && env.clock.competesForCores?.() === true
-  }
-
-  #planWiden(): void {
-    if (this.#isWidenPlanned) return
-    this.#isWidenPlanned = true
-    this.#shared.later(promptMs, this.#widen)
-  }
-
-  /** A narrow round has no spare store, so the other voters get a heartbeat if it takes too long. */
-  readonly #widen = (): void => {
-    this.#isWidenPlanned = false
-    const hasOverdue = this.#rounds.widen()
-    if (this.#rounds.hasNarrow) this.#planWiden()
-    if (!hasOverdue) return
-    for (const support of this.#received.values()) support.onRoundOverdue()
-    this.#sendRound()
-    this.#shared.deps.links.flush()
   }
 
   abandonReads(): void {
@@ -172,9 +146,10 @@ export class StoreLeases {
     this.#shared.guarded(() => this.#rounds.settle(this.#shared.env.clock.monotonicMs()))
   }
 
+  /** While the store competes for cores, reads wait for each other as writes do (context/group-commit.ts): messages are a round's cost. */
   readonly #startRound = (): void => {
     const { config, deps, env } = this.#shared
-    if (this.#rounds.expectsMore && this.#savesCpu)
+    if (this.#rounds.expectsMore && config.groupCommitMs > 0 && env.clock.competesForCores?.() === true)
       this.#roundTimer ??= env.setTimer(Math.min(groupWaitMs, config.groupCommitMs), () => this.#onRoundTimer(true))
     else this.#sendRound()
     deps.links.flush()

@@ -31,8 +31,6 @@ interface Batch {
   readonly after: number
   readonly sinceMs: number
   reads: RoundRead[]
-  /** `narrow`: for one of its reads only a quorum gets the heartbeat. `overdue`: the next call of `widen` requests the others. */
-  reach: 'wide' | 'narrow' | 'overdue'
 }
 
 /**
@@ -64,30 +62,20 @@ export class StoreRounds {
     return this.#batches.length === 0
   }
 
-  get hasNarrow(): boolean {
-    return this.#batches.some(({ reach }) => reach !== 'wide')
-  }
-
-  get isBusy(): boolean {
-    return this.#inFlight >= this.#busyReads
-  }
-
   /** Whether clients are probably about to send many more reads, which could share the next round. */
   get expectsMore(): boolean {
     const last = this.#batches[this.#batches.length - 1]
-    if (last?.after !== this.#sequence || !this.isBusy) return false
+    if (last?.after !== this.#sequence || this.#inFlight < this.#busyReads) return false
     return last.reads.length < groupLimits.share * this.#inFlight
   }
 
   readonly nextSequence = (): number => ++this.#sequence
 
-  add(read: RoundRead, isNarrow: boolean, nowMs: number): void {
+  add(read: RoundRead, nowMs: number): void {
     const batches = this.#batches
     let last = batches[batches.length - 1]
-    if (last?.after !== this.#sequence)
-      batches.push((last = { after: this.#sequence, sinceMs: nowMs, reads: [], reach: 'wide' }))
+    if (last?.after !== this.#sequence) batches.push((last = { after: this.#sequence, sinceMs: nowMs, reads: [] }))
     last.reads.push(read)
-    if (isNarrow && last.reach === 'wide') last.reach = 'narrow'
     let recent = 0
     for (let at = batches.length - 1; at >= 0 && nowMs - batches[at]!.sinceMs < groupLimits.slowMs; at--)
       recent += batches[at]!.reads.length
@@ -123,14 +111,6 @@ export class StoreRounds {
     this.#batches = this.#batches.filter(({ reads }) => reads.length > 0)
     for (const read of confirmed) read.resume(true)
     for (const read of failed) read.resume(false)
-  }
-
-  /** Requests a round to all voters for the narrow reads that have waited since before the last call. @returns whether there were any */
-  widen(): boolean {
-    const overdue = this.#batches.filter(({ reach }) => reach === 'overdue')
-    for (const batch of this.#batches) batch.reach = batch.reach === 'narrow' ? 'overdue' : 'wide'
-    for (const { reads } of overdue) for (const { promises } of reads) promises.requestRound()
-    return overdue.length > 0
   }
 
   /** Gives up all reads. */

@@ -281,50 +281,12 @@ function busyStores(stores: LeasedStores, latencyMs: LeasedStores['latencyMs'] =
   stores.latencyMs = latencyMs
   stores.on(1).env.competesForCores = true
   stores.world.runFor(1_000)
-  burst(stores)
+  const reads = Array.from({ length: 20 }, () => stores.get(stores.on(1), 'k'))
+  const untilMs = stores.world.nowMs + 5_000
+  while (!reads.every(read => read.done) && stores.world.step(untilMs)) continue
+  if (!reads.every(read => read.done === true && read.error === undefined)) throw new Error(JSON.stringify(reads))
   return stores
 }
-
-/** Runs 20 reads at once at store 1. @returns their time, and the stores that got a heartbeat meanwhile */
-function burst(stores: LeasedStores): { ms: number; asked: number[] } {
-  const { world } = stores
-  const fromMs = world.nowMs
-  const asked = new Set<number>()
-  stores.onSend = one => void (one.from.storeId === 1 && asked.add(one.to.storeId))
-  const reads = Array.from({ length: 20 }, () => stores.get(stores.on(1), 'k'))
-  while (!reads.every(read => read.done) && world.step(fromMs + 5_000)) continue
-  if (!reads.every(read => read.done === true && read.error === undefined)) throw new Error(JSON.stringify(reads))
-  return { ms: Math.round(world.nowMs - fromMs), asked: [...asked].sort() }
-}
-
-t.test('a busy store that competes for cores sends a round to only a quorum', async t => {
-  const stores = busyStores(new LeasedStores())
-  t.strictSame(burst(stores), { ms: 0, asked: [2] })
-  stores.on(1).env.competesForCores = false
-  t.strictSame(burst(stores), { ms: 0, asked: [2, 3] })
-
-  const five = new LeasedStores([], 5)
-  for (const store of [4, 5]) five.addLearner(1, store)
-  five.world.runFor(2_000)
-  five.mustOperate(five.change(1, [4, 5], []), ({ peers }) => peers.every(({ role }) => role === 'voter'))
-  t.strictSame(burst(busyStores(five)), { ms: 0, asked: [2, 3] })
-})
-
-t.test('a narrow round avoids a distant store, and is not used if all are distant', async t => {
-  for (const farMs of [0.5, 10]) {
-    const farFrom2 = (one: RaftEnvelope): number => (one.from.storeId === 2 || one.to.storeId === 2 ? farMs : 0.05)
-    t.strictSame(burst(busyStores(new LeasedStores(), farFrom2)), { ms: 0, asked: [3] })
-  }
-  t.strictSame(burst(busyStores(new LeasedStores(), () => 10)), { ms: 20, asked: [2, 3] })
-})
-
-t.test('a store that falls silent delays one narrow round, by at most 10 ms', async t => {
-  const stores = busyStores(new LeasedStores())
-  stores.isolate(2)
-  const { ms } = burst(stores)
-  t.ok(ms >= 5 && ms <= 10, `${ms} ms`)
-  t.strictSame(burst(stores), { ms: 0, asked: [3] })
-})
 
 t.test('after a burst, only the first single read waits for others', async t => {
   const stores = busyStores(new LeasedStores())

@@ -16,9 +16,6 @@ const requestTicks = 10
  */
 const stallTicks = { promised: 10, unpromised: 3 * requestTicks } as const
 
-/** Stores whose round trips differ by at most this count as equally near. */
-const nearMs = 0.5
-
 const noPromises: readonly FollowerPromise[] = []
 
 const isStalled = ({ status, stalledTicks }: FollowerPromise): boolean =>
@@ -45,10 +42,8 @@ export class LeaderPromises {
   readonly #term: Term
   #members: readonly PeerRef[] = []
   #promises: readonly FollowerPromise[] = []
-  /** Those of the voters, in the order of their stores' ids, so that regions on the same stores choose the same quorum. */
+  /** Those of the voters. */
   #voting: readonly FollowerPromise[] = noPromises
-  /** The number of any of them that form a quorum with the leader; Infinity in a joint configuration. */
-  #quorumOthers = Infinity
   #isQuiet = false
   /** The last log index when the leader was last found to have no work. */
   #quietIndex = 0
@@ -125,21 +120,6 @@ export class LeaderPromises {
   requestRound(): void {
     const asked = this.#leader.state?.region.peers === this.#members ? this.#voting : this.#promises
     for (const { status, support } of asked) if (status === 'granted') support.requestRound()
-  }
-
-  /** Requests heartbeats only to as many of the nearest prompt stores as a quorum needs. @returns false if there are too few */
-  requestNarrowRound(): boolean {
-    let nearestMs = Infinity
-    for (const { status, support } of this.#voting)
-      if (status === 'granted') nearestMs = Math.min(nearestMs, support.promptRoundTripMs)
-    if (nearestMs === Infinity || this.#leader.state?.region.peers !== this.#members) return false
-    let missing = this.#quorumOthers
-    for (const { status, support } of this.#voting) {
-      if (status !== 'granted' || support.promptRoundTripMs > nearestMs + nearMs) continue
-      support.requestRound()
-      if (--missing === 0) return true
-    }
-    return false
   }
 
   /** Call it before each tick. It requests the missing promises. @returns whether the leader skips the tick */
@@ -238,11 +218,7 @@ export class LeaderPromises {
           },
       )
     for (const promise of this.#promises) promise.support.add(promise)
-    this.#voting = members
-      .filter(votes)
-      .sort((one, other) => one.storeId - other.storeId)
-      .flatMap(({ peerId }) => this.#promises.filter(({ follower }) => follower === peerId))
-    this.#quorumOthers = isJoint(members) ? Infinity : Math.ceil(this.#voting.length / 2)
+    this.#voting = this.#promises.filter(({ follower }) => members.some(one => one.peerId === follower && votes(one)))
   }
 
   /**

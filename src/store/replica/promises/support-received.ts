@@ -19,10 +19,6 @@ const contactTimeouts = 2
 
 /** While a heartbeat awaits its response, the next round waits this long. Nearby stores respond sooner, so more reads share a round. */
 export const roundSpacingMs = 1
-/** A store is *prompt* while it responds to heartbeats within this time. */
-export const promptMs = 5
-/** A link's round trip is taken as the shortest recent one, because the others include queues. It rises by this with each response. */
-const roundTripRiseMs = 0.05
 
 /** A leader's record of one follower's promise. Once released it is never used again, so a late response cannot revive it. */
 export interface FollowerPromise {
@@ -83,9 +79,6 @@ export class SupportReceived {
   #sentAtMs = -Infinity
   /** Whether a read that needs this store has arrived since the last heartbeat. */
   #isRoundDue = false
-  /** Whether the last response came within `promptMs`, and no read has waited for the store too long since. */
-  #isPrompt = false
-  #roundTripMs = Infinity
   #respondedTick = 0
   #respondedAtMs = -Infinity
   /** `ticks.missed` at the last response. */
@@ -110,10 +103,6 @@ export class SupportReceived {
   }
   get isRoundDue(): boolean {
     return this.#isRoundDue
-  }
-  /** The round trip of the link; Infinity unless the store is prompt. */
-  get promptRoundTripMs(): number {
-    return this.#isPrompt ? this.#roundTripMs : Infinity
   }
   get respondedAtMs(): number {
     return this.#respondedAtMs
@@ -178,11 +167,6 @@ export class SupportReceived {
     this.#isRoundDue = true
   }
 
-  /** Call it when a read has waited too long. The store is to blame if it owes a response. */
-  onRoundOverdue(): void {
-    if (this.#respondedSequence < this.#sequence) this.#isPrompt = false
-  }
-
   /** @returns the heartbeat for the reads that have arrived since the last one, unless it must wait */
   round(nowMs: number): LeaseHeartbeat | undefined {
     // A store that has let its support expire gets only the regular heartbeats.
@@ -231,9 +215,6 @@ export class SupportReceived {
     this.#respondedTick = ticks.now
     this.#respondedMissed = ticks.missed
     this.#respondedAtMs = env.clock.monotonicMs()
-    const tookMs = this.#respondedAtMs - (sequence === this.#sequence ? this.#sentAtMs : sentMs + this.#sessionStartMs)
-    this.#isPrompt = tookMs <= promptMs
-    this.#roundTripMs = Math.min(tookMs, this.#roundTripMs + roundTripRiseMs)
     this.#leaseMs = Math.min(timing.leaseMs, guardMs)
     this.#untilMs = Math.min(this.#sessionStartMs + sentMs, this.#respondedAtMs) + this.#leaseMs
     assert(this.#untilMs <= this.#respondedAtMs + timing.leaseMs, 'no response gives support for longer than the lease')
