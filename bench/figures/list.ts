@@ -67,26 +67,16 @@ const benchmarks = 'docs/evaluate/benchmarks.md'
 const rounds = ['--rounds', '9']
 const spreadRows = tikvRows.filter(row => row.size === 'spread').map(row => row.name)
 const largeRows = tikvRows.filter(row => row.size === 'large').map(row => row.name)
-const readmeRows = ['put', 'get', 'txn-2', 'txn-10', 'point-select', 'write-only', 'read-write', 'tpcc']
+const goRows = ['put', 'get', 'txn-2', 'txn-10']
+const cachedRows = [...goRows, 'put-tls', 'get-tls', 'point-select', 'write-only', 'read-write', 'tpcc']
+const fromLease = ['--set', 'raftstore.confirm-reads-by=lease']
 
 /** In the order in which they run. Those that need TiKV take longest, and come last. */
 export const figures: readonly Figure[] = [
   {
-    name: 'throughput',
+    name: 'latency',
     page: benchmarks,
-    args: [
-      'client-go',
-      'put',
-      'get',
-      'txn-2',
-      'txn-10',
-      'put-tls',
-      'get-tls',
-      'txn-2-tls',
-      ...rounds,
-      '--seconds',
-      '2',
-    ],
+    args: ['client-go', ...goRows, '--in-flight', '1', ...rounds, '--seconds', '2'],
     tableOf: alone,
   },
   { name: 'failover', page: benchmarks, args: ['failover', ...rounds], tableOf: failover },
@@ -108,9 +98,16 @@ export const figures: readonly Figure[] = [
   {
     name: 'tikv',
     page: benchmarks,
-    args: [...readmeRows, '--vs', 'tikv', ...rounds, '--short'],
+    args: [...cachedRows, '--vs', 'tikv', ...rounds, '--short'],
     needsTikv: true,
     chart: 'docs/images/tikv.svg',
+    tableOf: besideTikv,
+  },
+  {
+    name: 'tikv-lease',
+    page: benchmarks,
+    args: ['get', 'point-select', '--vs', 'tikv', ...rounds, '--short', ...fromLease],
+    needsTikv: true,
     tableOf: besideTikv,
   },
 ]

@@ -3,6 +3,8 @@ import { BenchError } from '../harness/figures.js'
 import { markdownTable } from '../harness/section.js'
 import type { Figure } from './list.js'
 
+type Place = Pick<Figure, 'name' | 'page'>
+
 /** What a figure depends on besides its command. */
 export interface Setting {
   readonly version: string
@@ -27,6 +29,15 @@ export interface Result {
   readonly caveats?: readonly string[]
 }
 
+/** A figure's changed settings have markers of their own, on the page of methods. */
+export const settingsPlaceOf = ({ name }: Figure): Place => ({ name: `${name} settings`, page: 'bench/README.md' })
+
+const isSettings = (remark: string): boolean => remark.startsWith('Changed settings of ')
+const listOf = (texts: readonly string[]): string => texts.map(text => `- ${text}.`).join('\n')
+
+/** @returns '' if the benchmark changed none */
+export const settingsOf = ({ remarks = [] }: Result): string => listOf(remarks.filter(isSettings))
+
 /** @throws BenchError if the result lacks a figure */
 export function blockOf(figure: Figure, result: Result): string {
   const { version, node, rocksdb, cores, cpu, memoryGib } = result.setting
@@ -40,14 +51,14 @@ export function blockOf(figure: Figure, result: Result): string {
     `Measured with karst ${version} on Node ${node} and RocksDB ${rocksdb}${peer}.\n` +
       `The machine has ${cores} cores (${cpu}) and ${memoryGib} GiB of memory.`,
     markdownTable({ heads, rows }),
-    [...(result.remarks ?? []), ...(result.caveats ?? [])].map(text => `- ${text}.`).join('\n'),
+    listOf([...(result.remarks ?? []).filter(text => !isSettings(text)), ...(result.caveats ?? [])]),
   ]
     .filter(part => part !== '')
     .join('\n\n')
 }
 
 /** Replaces the text between a figure's markers. @throws BenchError if the page lacks them */
-export function withBlock(page: string, { name, page: path }: Figure, block: string): string {
+export function withBlock(page: string, { name, page: path }: Place, block: string): string {
   const opening = `<!-- generated: ${name} -->\n`
   const closing = '<!-- end -->'
   const start = page.indexOf(opening)

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { drawChart, type ChartData } from './chart.js'
 import type { Figure } from './list.js'
-import { blockOf, withBlock, type Result, type Setting } from './page.js'
+import { blockOf, settingsOf, settingsPlaceOf, withBlock, type Result, type Setting } from './page.js'
 
 function replaceFile(path: string, text: string): void {
   writeFileSync(`${path}.new`, text, { flush: true })
@@ -46,10 +46,18 @@ export class Results {
   }
 
   publish(figure: Figure, result: Result): void {
-    const path = join(this.root, figure.page)
-    const page = withBlock(readFileSync(path, 'utf8'), figure, blockOf(figure, result))
+    const blocks = [
+      [figure, blockOf(figure, result)],
+      [settingsPlaceOf(figure), settingsOf(result)],
+    ] as const
+    const pages = blocks
+      .filter(([, block]) => block !== '')
+      .map(([place, block]) => {
+        const path = join(this.root, place.page)
+        return { path, text: withBlock(readFileSync(path, 'utf8'), place, block) }
+      })
     if (figure.chart !== undefined) replaceFile(join(this.root, figure.chart), drawChart(result as Result & ChartData))
-    replaceFile(path, page)
+    for (const { path, text } of pages) replaceFile(path, text)
   }
 
   #pathOf({ name }: Figure): string {

@@ -36,7 +36,7 @@ const measured = (system: string, operations: number): Measurement => ({
 /** A folder with copies of the real pages. */
 function cloneOf(t: Test): string {
   const root = folder(t)
-  for (const path of ['docs/evaluate', 'docs/images/tikv.svg'])
+  for (const path of ['docs/evaluate', 'docs/images/tikv.svg', 'bench/README.md'])
     cpSync(join(packageRoot, path), join(root, path), { recursive: true })
   return root
 }
@@ -84,15 +84,16 @@ t.test('every figure has its markers in the manual, and makes its table', async 
   const comparedRow =
     '| raw puts | 64 | 4,000 / 2,000 | 2.00 (2.00–2.00) | 20.0 / 20.0 | 250 / 500 | 0.50 (0.50–0.50) |'
   const cases: Record<string, readonly [object, ...string[]]> = {
-    throughput: [alone, aloneRow],
+    latency: [alone, aloneRow],
     failover: [kills, '| karst | 900 |', '<!-- end -->\n\n## Migration'],
     regions: [cost, 'splits | 250 MiB', 'restart | 210 MiB', '4.5% of a core', '3,300 regions', '| 2.5 s', '| 9.0 s'],
     'tikv-spread': [compared, comparedRow, 'beside TiKV 8.0.0'],
+    'tikv-lease': [compared, comparedRow, '--set raftstore.confirm-reads-by=lease --tikv-dir FOLDER'],
     'tikv-large': [large, '| raw scans |', '| 70 / 70 | 60 / 60 | 50% / 50% |', '\n- It has 109 times its caches.\n'],
     tikv: [
       compared,
       comparedRow,
-      'txn-10 point-select write-only read-write tpcc --vs tikv --rounds 9 --short --tikv-dir FOLDER',
+      'get-tls point-select write-only read-write tpcc --vs tikv --rounds 9 --short --tikv-dir FOLDER',
     ],
   }
   for (const figure of figures) {
@@ -103,6 +104,22 @@ t.test('every figure has its markers in the manual, and makes its table', async 
     for (const text of texts) t.ok(page.includes(text), `${figure.name}: ${text}`)
     const chart = readFileSync(join(results.root, 'docs/images/tikv.svg'), 'utf8')
     t.equal(chart.includes('the subject'), figure.name === 'tikv')
+  }
+})
+
+t.test('changed settings go to the page of methods, and not beside the table', async t => {
+  const rounds = [measured('karst', 4_000), measured('tikv', 2_000)]
+  const remarks = ['Changed settings of karst: `a=1`', 'There was no election']
+  const json = { subject: '', outcomes: [outcomeOf('put', rounds)], alone: [aloneOutcomeOf('put', rounds)], remarks }
+  for (const figure of ['latency', 'tikv-spread', 'tikv-large', 'tikv', 'tikv-lease'].map(named)) {
+    const results = new Results(cloneOf(t), setting)
+    results.publish(figure, { ...json, setting, args: [] })
+    const read = (path: string): string => readFileSync(join(results.root, path), 'utf8')
+    t.match(read('bench/README.md'), `<!-- generated: ${figure.name} settings -->\n- ${remarks[0]}.\n<!-- end -->`)
+    t.strictSame(
+      remarks.map(text => read(figure.page).includes(text)),
+      [false, true],
+    )
   }
 })
 
