@@ -35,8 +35,9 @@ const inWords = (title: string): string =>
 const besideTikv = ({ outcomes }: { readonly outcomes: readonly Outcome[] }): Table =>
   besideTableOf(outcomes.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
 
-const alone = (json: { readonly alone: readonly AloneOutcome[] }): Table =>
-  aloneTableOf(json.alone.map(outcome => ({ ...outcome, title: inWords(outcome.title) })))
+/** The command also runs 64 in flight, which warms the stores up. The comparison with TiKV has those figures. */
+const singleRequests = ({ alone }: { readonly alone: readonly AloneOutcome[] }): Table =>
+  aloneTableOf(alone.filter(one => one.inFlight === 1).map(one => ({ ...one, title: inWords(one.title) })))
 
 const failover = ({ outages }: { readonly outages: Readonly<Record<string, readonly Outage[]>> }): Table => ({
   heads: ['System', 'Median time to the first write, ms', 'Range, ms'],
@@ -76,8 +77,8 @@ export const figures: readonly Figure[] = [
   {
     name: 'latency',
     page: benchmarks,
-    args: ['client-go', ...goRows, '--in-flight', '1', ...rounds, '--seconds', '2'],
-    tableOf: alone,
+    args: ['client-go', ...goRows, ...rounds, '--seconds', '2'],
+    tableOf: singleRequests,
   },
   { name: 'failover', page: benchmarks, args: ['failover', ...rounds], tableOf: failover },
   { name: 'regions', page: 'docs/evaluate/scale.md', args: ['regions', '--regions', '10000'], tableOf: manyRegions },

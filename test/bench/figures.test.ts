@@ -76,11 +76,11 @@ t.test('every figure has its markers in the manual, and makes its table', async 
   const outage = { firstMs: 1, allMs: 2_500, regions: 3_300 }
   const cost: RegionCost = { regions: 10_000, idle, idleAfterRestart: idle.slice(0, 2), outage, restartMs: 9_000 }
   const rounds = [measured('karst', 4_000), measured('tikv', 2_000)]
-  const alone = { alone: [aloneOutcomeOf('client-go put, TLS', rounds.slice(0, 1))] }
+  const alone = { alone: [1, 64].map(inFlight => aloneOutcomeOf('client-go put, TLS', [{ ...rounds[0]!, inFlight }])) }
   const compared = { peer: 'TiKV 8.0.0', subject: 'the subject', outcomes: [outcomeOf('client-go put', rounds)] }
   const onFiles = rounds.map(one => ({ ...one, tableMib: 60, cachedShare: 0.5 }))
   const large = { outcomes: [outcomeOf('client-go scan', onFiles)], remarks: ['It has 109 times its caches'] }
-  const aloneRow = '| raw puts, TLS | 64 | 4,000 (4,000–4,000) | 1.50 | 20.0 | 250 | 1,200 |'
+  const aloneRow = '| raw puts, TLS | 1 | 4,000 (4,000–4,000) | 1.50 | 20.0 | 250 | 1,200 |\n<!-- end -->'
   const comparedRow =
     '| raw puts | 64 | 4,000 / 2,000 | 2.00 (2.00–2.00) | 20.0 / 20.0 | 250 / 500 | 0.50 (0.50–0.50) |'
   const cases: Record<string, readonly [object, ...string[]]> = {
@@ -108,7 +108,7 @@ t.test('every figure has its markers in the manual, and makes its table', async 
 })
 
 t.test('changed settings go to the page of methods, and not beside the table', async t => {
-  const rounds = [measured('karst', 4_000), measured('tikv', 2_000)]
+  const rounds = [measured('karst', 4_000), measured('tikv', 2_000)].map(one => ({ ...one, inFlight: 1 }))
   const remarks = ['Changed settings of karst: `a=1`', 'There was no election']
   const json = { subject: '', outcomes: [outcomeOf('put', rounds)], alone: [aloneOutcomeOf('put', rounds)], remarks }
   for (const figure of ['latency', 'tikv-spread', 'tikv-large', 'tikv', 'tikv-lease'].map(named)) {
