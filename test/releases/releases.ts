@@ -96,7 +96,9 @@ export function buildRelease(name: ReleaseName, isPinnedOnly = false): string {
   // Biome refuses to format a checkout that contains a second configuration.
   rmSync(join(root, 'biome.json'), { force: true })
   const flags = isPinnedOnly ? ['--pinned'] : []
-  execFileSync(process.execPath, ['scripts/bootstrap.mjs', ...flags], { cwd: root, stdio: 'inherit' })
+  // The pinned Node has uv.h in this folder. It is searched last, because it also has the pinned RocksDB's headers.
+  const env = { ...process.env, CPPFLAGS: `-idirafter ${join(process.execPath, '../../include')}` }
+  execFileSync(process.execPath, ['scripts/bootstrap.mjs', ...flags], { cwd: root, env, stdio: 'inherit' })
   writeFileSync(stamp, process.version)
   return root
 }
