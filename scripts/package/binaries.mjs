@@ -33,6 +33,9 @@ export function checkSelfContained(binaries) {
     const library = libraries.find(name => !names.includes(name) && !partOfGlibc.test(name))
     if (library !== undefined) throw new SetupError(`${basename(path)} needs ${library}, which the pinned runtime lacks. Add it to packaging/runtime.txt`)
     const folder = searchPaths.find(one => !one.startsWith('$ORIGIN'))
-    if (folder !== undefined) throw new SetupError(`${basename(path)} would search "${folder}" for libraries on every host. Check LDFLAGS and LD_RUN_PATH`)
+    if (folder !== undefined) {
+      throw new SetupError(`${basename(path)} would search "${folder}" for libraries on every host. `
+        + "Check LDFLAGS, LD_RUN_PATH and the compiler's specs files")
+    }
   }
 }
