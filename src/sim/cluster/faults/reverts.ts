@@ -100,8 +100,12 @@ export async function revertMember(world: ClusterWorld, runUntil: RunUntil): Pro
   const members = world.pdHosts.filter(host => !host.isSpare)
   // A member records its witnesses once a second.
   await pass(reportedMs)
-  for (const untilMs = scheduler.now + startMsMax; !members.every(hasStoreWitness); await pass(stepMs))
-    if (scheduler.now >= untilMs) return
+  for (const untilMs = scheduler.now + startMsMax; !members.every(hasStoreWitness); await pass(stepMs)) {
+    if (scheduler.now < untilMs) continue
+    if (world.nodes.some(node => node.endedAt !== undefined)) return
+    const { name } = members.find(host => !hasStoreWitness(host))!.node
+    throw new OracleFailure('a PD member records a store as its witness', 'sim/cluster/faults/reverts.ts', name)
+  }
   const leader = members.find(host => host.pd?.isLeader === true)
   const reverted = random.pick(members.filter(host => host !== leader))
   const isDisturbed = (): boolean => world.nodes.some(node => node !== leader?.node && node.endedAt !== undefined)
