@@ -95,6 +95,35 @@ for (const run of ['the last', 'an earlier'])
     t.strictSame(await written(c), ['acknowledged'])
   })
 
+for (const [stores, known] of ['no store', 'only a store that is down'].entries())
+  for (const order of ['before', 'after'])
+    test(
+      `a copy that knows ${known}, and starts ${order} a lagging member, does not vote`,
+      async (t, c, { ahead, reverted, lagging }) => {
+        const { node: machine } = c.machine(reverted)
+        machine.freeze('wait')
+        const revert = copyOf(c, reverted)
+        for (const name of storeNames.slice(stores)) await c.startStore(name)
+        await c.sleep(2_000)
+        c.kill(lagging)
+        machine.thaw()
+        await c.sleep(5_000)
+        await write(c, 'acknowledged')
+        for (const name of [ahead, 'store-1']) c.kill(name)
+        revert()
+        if (order === 'before') t.equal(await start(c, reverted), '', 'no node that it knows is running')
+        const node = await c.startMember(lagging)
+        const received = t.capture(node, 'onRaft', node.onRaft.bind(node))
+        if (order === 'after') t.match(await start(c, reverted), refused)
+        await c.sleep(5_000)
+        t.match(c.ended.splice(0).join(), order === 'before' ? refused : /^$/)
+        t.equal(received().length, 0)
+        await start(c, ahead)
+        t.strictSame(await written(c), ['acknowledged'])
+      },
+      { stores },
+    )
+
 test(
   'without stores, a member that starts at the same time exposes the copy',
   async (t, c, { ahead, reverted }) => {

@@ -31,7 +31,7 @@ class Site {
 
   respond(address: string): void {
     for (const done of this.calls[address]!.splice(0))
-      done({ answered: true, result: ok({ incarnation: 1, count: 1 }) })
+      done({ answered: true, result: ok({ incarnation: 1, count: 1, stores: [] }) })
   }
   fail(address: string, kind: CallFailure['kind'], sent: boolean): void {
     for (const done of this.calls[address]!.splice(0)) done({ answered: false, failure: { kind, sent, reason: '' } })

@@ -516,7 +516,10 @@ export const responses: { readonly [N in RpcName]: readonly Responses[N][] } = {
   SnapshotChunk: [{}],
   SnapshotEnd: [{}],
   WarmLog: [{}],
-  ReportSynced: [{ incarnation: 2 ** 40, count: 89 }],
+  ReportSynced: [
+    { incarnation: 2 ** 40, count: 89, stores: [] },
+    { incarnation: 0, count: 0, stores: [{ storeId: storeId(4), address: 'store-4:20160' }] },
+  ],
   GetLogNeeds: [{ firstIndexes: [90, 0] }],
   GetMembers: [
     {

@@ -73,6 +73,7 @@ export class MemberGuard implements RevertRecord {
   readonly #keeper: PdIdentityKeeper
   readonly #guard: RevertGuard
   #identity: PdIdentity
+  #stores: MemberWitnesses['stores'] = []
   #timer: Timer | undefined
   /** Those of the last sync. */
   #ballot = { term: 0, vote: 0 }
@@ -105,6 +106,10 @@ export class MemberGuard implements RevertRecord {
   /** The Raft log for PD's group. */
   get log(): RaftLog {
     return this.#guard.log
+  }
+  /** The stores that this member has chosen as witnesses, without those that other members have named. */
+  get stores(): MemberWitnesses['stores'] {
+    return this.#stores
   }
   get revertEvidence(): string | undefined {
     return this.#identity.revertEvidence
@@ -190,7 +195,7 @@ export class MemberGuard implements RevertRecord {
 
   #reportTo({ members, stores }: MemberWitnesses): void {
     this.#guard.witnesses.learnMemberAddresses(members.map(member => member.address))
-    this.#guard.witnesses.reportTo(stores)
+    this.#guard.witnesses.reportTo((this.#stores = stores))
   }
 
   #changed(change: Partial<PdIdentity>): PdIdentity {

@@ -3,7 +3,7 @@ import { addressOf } from '../../client/pd-leader.js'
 import { LockCleaner } from '../../client/lock-cleaner.js'
 import type { Env, Network } from '../../common/env.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
-import { err } from '../../common/result.js'
+import { err, ok } from '../../common/result.js'
 import type { RaftLog } from '../../engine/api.js'
 import { LogCoordinator } from '../../logbackup/pd/coordinator.js'
 import { createPdNode, type PdNode } from '../../pd/pd-node.js'
@@ -172,11 +172,12 @@ export class PdAssembly {
    * until the log is replayed, and clusters use the same node ids. So a foreign report would make a healthy node exit.
    */
   readonly #onReport: RpcHandler<'ReportSynced'> = (request, respond, context) => {
-    const { clusterId = 0n } = context
+    const { clusterId = 0n, role } = context
     const own = this.clusterId === 0n ? this.#guard?.storedClusterId : this.clusterId
-    if (this.#witness !== undefined && (clusterId === 0n || clusterId === own))
-      return this.#witness.handler(request, respond, context)
-    respond(err({ kind: 'ServerIsBusy', reason: 'this PD member is starting', backoffMs: startingBackoffMs }))
+    if (this.#witness === undefined || (clusterId !== 0n && clusterId !== own))
+      return respond(err({ kind: 'ServerIsBusy', reason: 'this PD member is starting', backoffMs: startingBackoffMs }))
+    const stores = role === 'pd' && this.#guard ? this.#guard.stores : []
+    respond(ok({ ...this.#witness.exchange(request, context), stores }))
   }
 
   #openWitness(raftLog: RaftLog): void {

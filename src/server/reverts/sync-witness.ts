@@ -2,9 +2,8 @@ import { ByteReader, ByteWriter } from '../../common/encoding/byte-codec.js'
 import type { Env } from '../../common/env.js'
 import { Pacer } from '../../common/flow/pacer.js'
 import { regionId } from '../../common/ids.js'
-import { ok } from '../../common/result.js'
 import { LogStateKind, type RaftLog } from '../../engine/api.js'
-import type { RpcHandler } from '../../transport/api.js'
+import type { RpcHandlerContext } from '../../transport/api.js'
 import type { Requests } from '../../wire/messages.js'
 
 export type SyncReport = Requests['ReportSynced']
@@ -45,18 +44,18 @@ export class SyncWitness {
     while (!reader.isAtEnd) this.#reports.set(reader.uint(), { incarnation: reader.uint(), count: reader.uint() })
   }
 
-  /** Responds with the sender's latest earlier report. The sender draws the conclusion. */
-  readonly handler: RpcHandler<'ReportSynced'> = ({ incarnation, count }, respond, { role, nodeId }) => {
+  /** Takes a report, and returns the sender's latest earlier one. The sender draws the conclusion. */
+  exchange({ incarnation, count }: SyncReport, { role, nodeId }: RpcHandlerContext): SyncReport {
     const key = role === 'pd' ? memberKeyBase + nodeId : nodeId
     const known = this.#reports.get(key) ?? noReport
-    respond(ok(known))
     const isLater = incarnation === known.incarnation ? count > known.count : incarnation > known.incarnation
-    if (incarnation === 0 || !isLater) return
+    if (incarnation === 0 || !isLater) return known
     this.#reports.delete(key)
     this.#reports.set(key, { incarnation, count })
     if (this.#reports.size > witnessedNodesMax) this.#reports.delete(this.#reports.keys().next().value!)
     if (this.#state === 'saved') this.#pacer.request(saveMs)
     else if (this.#state === 'saving') this.#state = 'savingOutdated'
+    return known
   }
 
   #save(): void {

@@ -1,11 +1,13 @@
 import { addressOf } from '../../client/pd-leader.js'
 import type { Env } from '../../common/env.js'
 import { Pacer } from '../../common/flow/pacer.js'
-import type { StoreId } from '../../common/ids.js'
+import { storeId, type StoreId } from '../../common/ids.js'
 import { nodeLabel } from '../../meta/nodes.js'
 import { anyMember, expecting, storeRef, type NodeRef, type RpcChannel } from '../../transport/api.js'
-import type { Member, StoreMeta } from '../../wire/messages.js'
+import type { Member, Responses, StoreMeta } from '../../wire/messages.js'
 import { noReport, type SyncReport } from './sync-witness.js'
+
+type WitnessStore = Responses['ReportSynced']['stores'][number]
 
 export interface WitnessPorts {
   readonly env: Env
@@ -43,6 +45,8 @@ class Witness {
   isAway = false
   /** Whether the witness has taken the last report that was sent. */
   isInformed = false
+  /** The stores that its last response has named as witnesses. */
+  namedStores: readonly WitnessStore[] = []
   readonly #ports: WitnessPorts
   readonly #channel: RpcChannel
   readonly #pacer: Pacer
@@ -101,6 +105,7 @@ class Witness {
       // A node of the previous release responds with an error, and remembers nothing.
       if (call.answered && call.result.ok && this.#state !== 'closed') {
         this.#isConsulted = true
+        this.namedStores = call.result.value.stores.slice(0, peerWitnessesMax)
         this.#ports.onResponse(call.result.value, this.name)
         if (isWithheld) this.notify()
       }
@@ -120,7 +125,7 @@ class Witness {
  * reverts them too.
  */
 export function peerWitnessesOf(ownId: StoreId, stores: readonly StoreMeta[]): readonly StoreMeta[] {
-  const nodeOf = ({ labels, storeId }: StoreMeta): string | StoreId => labels[nodeLabel] ?? storeId
+  const nodeOf = (store: StoreMeta): string | StoreId => store.labels[nodeLabel] ?? store.storeId
   const taken = new Set(stores.filter(store => store.storeId === ownId).map(nodeOf))
   const up = stores.filter(store => store.state === 'up').sort((left, right) => left.storeId - right.storeId)
   return [...up.filter(store => store.storeId > ownId), ...up.filter(store => store.storeId < ownId)]
@@ -134,6 +139,7 @@ export class Witnesses {
   #members = new Map<string, Witness>()
   #peers = new Map<string, Witness>()
   #all: readonly Witness[] = []
+  #ownStores: readonly WitnessStore[] = []
   #storeCount = 1
   #isClosed = false
 
@@ -160,12 +166,14 @@ export class Witnesses {
     this.reportTo(peerWitnessesOf(ownId, stores))
   }
 
-  /** Sets the stores among the witnesses. */
-  reportTo(stores: readonly Pick<StoreMeta, 'storeId' | 'address'>[]): void {
-    const wanted = stores.map(({ storeId, address }) => ({
-      name: `store ${storeId} at ${address}`,
+  /** Sets the stores among the witnesses. Those that PD's members have named are added. */
+  reportTo(stores: readonly WitnessStore[]): void {
+    this.#ownStores = stores
+    const named = [...this.#members.values()].flatMap(member => member.namedStores)
+    const wanted = [...stores, ...named].map(({ storeId: id, address }) => ({
+      name: `store ${id} at ${address}`,
       address,
-      node: storeRef(storeId),
+      node: storeRef(storeId(id)),
     }))
     this.#peers = this.#replace(this.#peers, wanted)
     this.#update()
@@ -197,11 +205,22 @@ export class Witnesses {
     for (const witness of this.#all) if (!witness.isInformed) witness.notify()
   }
 
+  /** Reports to all witnesses now, and once more if a PD member names a store that was not among them. */
+  round(wait: RoundWait, done: () => void): void {
+    this.reportTo(this.#ownStores)
+    const asked = this.#all
+    this.#ask(wait, () => {
+      this.reportTo(this.#ownStores)
+      if ([...this.#peers.values()].every(peer => asked.includes(peer))) done()
+      else this.#ask(wait, done)
+    })
+  }
+
   /**
-   * Reports to all witnesses now. The round ends when each has responded or failed, or when a wait is over.
+   * Ends when each witness has responded or failed, or when a wait is over.
    * The majority is of those that were reachable at the last report, if any was. The others know less, and may still be away.
    */
-  round({ graceMs, quorumGraceMs, limitMs }: RoundWait, done: () => void): void {
+  #ask({ graceMs, quorumGraceMs, limitMs }: RoundWait, done: () => void): void {
     const { env } = this.#ports
     const all = this.#all
     const present = all.filter(witness => !witness.isAway)

@@ -3,6 +3,7 @@ import type { Timer } from '../../common/env.js'
 import type { Region } from '../../common/cluster/region.js'
 import { mergeMetrics } from '../../common/metrics/merge-metrics.js'
 import type { RegionId, StoreId } from '../../common/ids.js'
+import { ok } from '../../common/result.js'
 import { createPdClient } from '../../client/pd-client.js'
 import { LogStateKind, type RaftLog } from '../../engine/api.js'
 import type { LogBackup } from '../../logbackup/store/log-backup.js'
@@ -160,7 +161,12 @@ export class StoreAssembly {
       },
       forwardsTo: to => this.cluster.stores.some(one => one.address === to && one.storeId !== this.identity?.storeId),
       ...more,
-      handlers: { ...this.#endpoint.handlers, ReportSynced: this.witness.handler, ...more.handlers },
+      handlers: {
+        ...this.#endpoint.handlers,
+        ReportSynced: (report, respond, context) =>
+          respond(ok({ ...this.witness.exchange(report, context), stores: [] })),
+        ...more.handlers,
+      },
     })
   }
 

@@ -4644,11 +4644,30 @@ export function readReportSyncedRequest(r: BodyReader, t: number): Requests['Rep
   }
 }
 
+export function writeWitnessStore(w: FrameWriter, v: plain.WitnessStore): number {
+  const t = w.table(layouts.witnessStoreLayout)
+  w.setU64(t + 4, v.storeId)
+  w.string(t + 12, v.address)
+  return t
+}
+
+export function readWitnessStore(r: BodyReader, t: number): plain.WitnessStore {
+  const vt = r.vtable(t)
+  return {
+    storeId: r.fieldU64(t, vt, 4) as never,
+    address: r.string(t, vt, 6),
+  }
+}
+
 export function writeReportSyncedResponse(w: FrameWriter, v: Responses['ReportSynced']): number {
   const t = w.table(layouts.reportSyncedResponseLayout)
   w.absent(t, 4)
   w.setU64(t + 4, v.incarnation)
   w.setU64(t + 12, v.count)
+  {
+    const list = w.offsetVector(t + 24, v.stores.length)
+    for (let i = 0; i < v.stores.length; i++) w.link(list + i * 4, writeWitnessStore(w, v.stores[i]!))
+  }
   return t
 }
 
@@ -4657,6 +4676,7 @@ export function readReportSyncedResponse(r: BodyReader, t: number): Responses['R
   return {
     incarnation: r.fieldU64(t, vt, 6) as never,
     count: r.fieldU64(t, vt, 8) as never,
+    stores: r.tables(t, vt, 10, readWitnessStore),
   }
 }
 

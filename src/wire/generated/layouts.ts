@@ -2455,12 +2455,21 @@ export const reportSyncedRequestLayout: Layout = {
   ],
 }
 
+export const witnessStoreLayout: Layout = {
+  name: 'WitnessStore', isResponse: false, tableBytes: 16, vtable: [8, 16, 4, 12],
+  fields: [
+    { path: 'storeId', slot: 4, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'address', slot: 6, bytes: 4, kind: FieldKind.String, required: true, names: undefined, struct: undefined, table: undefined },
+  ],
+}
+
 export const reportSyncedResponseLayout: Layout = {
-  name: 'ReportSyncedResponse', isResponse: true, tableBytes: 24, vtable: [10, 24, 20, 4, 12],
+  name: 'ReportSyncedResponse', isResponse: true, tableBytes: 28, vtable: [12, 28, 20, 4, 12, 24],
   fields: [
     { path: 'error', slot: 4, bytes: 4, kind: FieldKind.Table, required: false, names: undefined, struct: undefined, table: () => serverErrorLayout },
     { path: 'incarnation', slot: 6, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
     { path: 'count', slot: 8, bytes: 8, kind: FieldKind.U64, required: false, names: undefined, struct: undefined, table: undefined },
+    { path: 'stores', slot: 10, bytes: 4, kind: FieldKind.Tables, required: false, names: undefined, struct: undefined, table: () => witnessStoreLayout },
   ],
 }
 

@@ -1228,9 +1228,14 @@ export interface ReportSyncedRequest {
   readonly incarnation: number
   readonly count: number
 }
+export interface WitnessStore {
+  readonly storeId: number
+  readonly address: string
+}
 export interface ReportSyncedResponse {
   readonly incarnation: number
   readonly count: number
+  readonly stores: readonly (WitnessStore)[]
 }
 export interface KvGetRequest {
   readonly context: RequestContext

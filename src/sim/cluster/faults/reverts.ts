@@ -1,7 +1,6 @@
 /** A store or PD member whose disk is put back to a copy from the same run, as after a virtual machine was reverted. */
-import { equalBytes, fromUtf8 } from '../../../common/encoding/bytes.js'
+import { equalBytes } from '../../../common/encoding/bytes.js'
 import { regionId } from '../../../common/ids.js'
-import type { PdIdentity } from '../../../datadir/pd-identity.js'
 import { LogStateKind } from '../../../engine/api.js'
 import { pdRegionId } from '../../../pd/group/raft-storage.js'
 import type { RunUntil } from '../../cut.js'
@@ -30,13 +29,6 @@ export const describeReverts = ({ revertsStore, revertsMember }: ClusterPlan): s
 
 const syncCountOf = ({ disk }: StoreHost): Uint8Array =>
   disk.durable.state(regionId(0), LogStateKind.SyncCount) ?? new Uint8Array(0)
-
-/** Whether a copy of the member's disk would name a store to ask. A member learns the stores from PD's log. */
-function hasStoreWitness({ disk }: PdHost): boolean {
-  const record = disk.durable.state(regionId(0), LogStateKind.Store)
-  const identity = record?.length ? (JSON.parse(fromUtf8(record)) as PdIdentity) : undefined
-  return (identity?.witnesses?.stores.length ?? 0) > 0
-}
 
 function powerOff({ node, disk }: StoreHost | PdHost): void {
   node.kill('power loss', 'off')
@@ -100,12 +92,6 @@ export async function revertMember(world: ClusterWorld, runUntil: RunUntil): Pro
   const members = world.pdHosts.filter(host => !host.isSpare)
   // A member records its witnesses once a second.
   await pass(reportedMs)
-  for (const untilMs = scheduler.now + startMsMax; !members.every(hasStoreWitness); await pass(stepMs)) {
-    if (scheduler.now < untilMs) continue
-    if (world.nodes.some(node => node.endedAt !== undefined)) return
-    const { name } = members.find(host => !hasStoreWitness(host))!.node
-    throw new OracleFailure('a PD member records a store as its witness', 'sim/cluster/faults/reverts.ts', name)
-  }
   const leader = members.find(host => host.pd?.isLeader === true)
   const reverted = random.pick(members.filter(host => host !== leader))
   const isDisturbed = (): boolean => world.nodes.some(node => node !== leader?.node && node.endedAt !== undefined)
