@@ -4,9 +4,7 @@ FROM mambaorg/micromamba:2 AS micromamba
 FROM debian:bookworm-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates binutils make python3
 COPY --from=micromamba /bin/micromamba /usr/local/bin/
-# The specs of conda-forge's compiler would make the addon search /gcc/lib, so the built-in ones are used.
-RUN micromamba create --yes --quiet --prefix /gcc --override-channels --channel conda-forge gxx=16 \
-    && rm /gcc/lib/gcc/*/*/specs /gcc/lib/gcc/*/*/conda.specs
+RUN micromamba create --yes --quiet --prefix /gcc --override-channels --channel conda-forge gxx=16
 WORKDIR /src
 # Each step copies only what it reads, so that an edit to anything else leaves it cached.
 COPY packaging/runtime.txt packaging/

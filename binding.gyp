@@ -22,7 +22,8 @@
         ["karst_prefix != ''", {
           "cflags": ["-isystem '<(karst_prefix)/include'"],
           # No RPATH, so that the addon can be moved. The prefix's Node has one, which also applies to its addons.
-          "ldflags": ["-L'<(karst_prefix)/lib'"]
+          # conda-forge's GCC would add its own folder as one, so link.specs restores the built-in rules that it keeps in builtin.specs.
+          "ldflags": ["-L'<(karst_prefix)/lib'", "-specs=../native/link.specs"]
         }]
       ]
     }
