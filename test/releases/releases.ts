@@ -97,7 +97,10 @@ export function buildRelease(name: ReleaseName, isPinnedOnly = false): string {
   rmSync(join(root, 'biome.json'), { force: true })
   const flags = isPinnedOnly ? ['--pinned'] : []
   // The pinned Node has uv.h in this folder. It is searched last, because it also has the pinned RocksDB's headers.
-  const env = { ...process.env, CPPFLAGS: `-idirafter ${join(process.execPath, '../../include')}` }
+  const env = {
+    ...process.env,
+    CPPFLAGS: `${process.env['CPPFLAGS'] ?? ''} -idirafter ${join(process.execPath, '../../include')}`,
+  }
   execFileSync(process.execPath, ['scripts/bootstrap.mjs', ...flags], { cwd: root, env, stdio: 'inherit' })
   writeFileSync(stamp, process.version)
   return root
