@@ -233,3 +233,16 @@ t.test('a move to a store that dies is withdrawn, and leaves nothing behind', as
   )
   t.equal(model.pd.leadership.scheduler.learners.size, 0)
 })
+
+for (const role of ['learner', 'voter'] as const)
+  t.test(`a replica whose replacement is already a ${role} needs no further space`, async t => {
+    const model = new Model(4)
+    const [leaving, , , spare] = model.first
+    model.fill(1, () => model.first.slice(0, 3))
+    model.steer('pause', 'all')
+    addExtra(model, model.regions[0]!, spare!, role)
+    model.run(1_000)
+    model.steer('resume', 'all')
+    t.equal(model.regions[0]!.peers.length, 4)
+    t.same(model.explain('store', leaving.storeId).obstacles, [])
+  })

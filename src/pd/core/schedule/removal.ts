@@ -27,21 +27,28 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
   const ranges = new Set<KeyRules>()
   const stuck: string[] = []
   const shared = new Map<object, number>()
+  let replacedBytes = 0
+  const serving = new Set(others.map(store => store.storeId))
   const budget = new StepBudget()
   for (const id of yield* regionsOn(round, leaving, budget)) {
     if (budget.spend()) yield
     const region = round.cluster.tree.byId(id)
     if (region === undefined) continue
-    ranges.add(layout.at(region.start))
+    const rules = layout.at(region.start)
+    ranges.add(rules)
     const voters = region.peers().filter(peer => peer.role !== 'learner')
     const staying = (peers: readonly { readonly storeId: StoreId }[]): readonly StoreSums[] =>
       peers.flatMap(peer => round.stores.get(peer.storeId) ?? []).filter(store => !leaving.includes(store))
-    for (const place of new Set([
-      ...staying(region.peers()).map(store => store.view),
-      ...staying(voters).map(voterPlaceOf),
-    ])) {
+    // A move that is under way has already placed the new replica.
+    const missing = Math.max(
+      0,
+      rules.voters + rules.learners - region.peers().filter(peer => serving.has(peer.storeId)).length,
+    )
+    const departing = region.peers().filter(peer => leaving.some(store => store.storeId === peer.storeId)).length
+    replacedBytes += Math.max(0, departing - missing) * region.approximateBytes
+    const holders = [...staying(region.peers()).map(store => store.view), ...staying(voters).map(voterPlaceOf)]
+    for (const place of new Set(missing > 0 ? holders : []))
       shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
-    }
     const responsive = voters.filter(peer => round.views.get(peer.storeId)?.standing.isResponsive === true).length
     const reason = isMajority(responsive, voters.length)
       ? leaderlessRefusal(round, region)
@@ -57,7 +64,7 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
       }),
     ),
   ]
-  const all = [...(lacks.length > 0 ? lacks : lackOfSpace(round, leaving, others, shared)), ...stuck]
+  const all = [...(lacks.length > 0 ? lacks : lackOfSpace(round, leaving, others, shared, replacedBytes)), ...stuck]
   return all.length <= namedMax ? all : [...all.slice(0, namedMax), `and ${all.length - namedMax} more`]
 }
 
@@ -120,12 +127,16 @@ function lackOfStores(
     : [`the rules need ${wanted} stores in all, ${lackText(wanted, usable)}`]
 }
 
-/** @param shared  for each `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and so cannot receive */
+/**
+ * @param shared  for each `voterPlaceOf`, the bytes of the leaving stores' regions that it already holds and so cannot receive
+ * @param replacedBytes  of the leaving replicas that need no new place
+ */
 function lackOfSpace(
   { cluster: { tree, config, liveness } }: Round,
   leaving: readonly StoreSums[],
   others: readonly StoreSums[],
   shared: ReadonlyMap<object, number>,
+  replacedBytes: number,
 ): readonly string[] {
   const diskOf = ({ view }: StoreSums): string => labelOf(view.meta.labels, diskLabel)
   const sizeOn = (stores: readonly StoreSums[]): number =>
@@ -148,7 +159,7 @@ function lackOfSpace(
   for (const store of others)
     freeByPlace.set(voterPlaceOf(store), (freeByPlace.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
   // The sizes stay whole numbers, because what the places can receive may add up to exactly `size`.
-  const size = sizeOn(leaving)
+  const size = sizeOn(leaving) - replacedBytes
   const room = [...freeByPlace].reduce(
     (sum, [place, free]) => sum + Math.min(free / diskShare, size - (shared.get(place) ?? 0)),
     0,
