@@ -30,7 +30,7 @@ export function hashOf(paths, ...extra) {
 }
 
 /** The files that the addon is compiled from. */
-export const addonSources = () => ['binding.gyp', ...filesBelow('native').filter(path => /\.(cc|h|c)$/.test(path))]
+export const addonSources = () => ['binding.gyp', ...filesBelow('native').filter(path => /\.(cc|h|c|specs)$/.test(path))]
 
 /** @param {string} name  of an npm package */
 export function dependencyFolder(name) {

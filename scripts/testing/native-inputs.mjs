@@ -24,7 +24,7 @@ export const nativeInputsHash = (files, ...extra) => nativeInputsHashIn(undefine
  * @returns {string | undefined} undefined if the headers cannot be listed; the result must not be cached then
  */
 export function nativeInputsHashIn(prefix, files, ...extra) {
-  const unit = addonSources().filter(path => path.startsWith('native/')).map(path => `#include "${path}"\n`).join('')
+  const unit = addonSources().filter(path => /\.(cc|h|c)$/.test(path)).map(path => `#include "${path}"\n`).join('')
   const includes = `-Inode_modules/node-addon-api -I'${prefix ?? nodeHeaders() ?? '/usr'}/include/node'${prefix ? ` -isystem '${prefix}/include'` : ''}`
   const { status, stdout } = shell(`${compiler} $CPPFLAGS $CXXFLAGS -M -x c++ -std=c++23 -DNAPI_DISABLE_CPP_EXCEPTIONS ${includes} -`, unit)
   if (status !== 0) return undefined
