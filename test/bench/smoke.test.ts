@@ -96,7 +96,7 @@ t.test('PD takes modelled stores', { timeout: secondsMax * 1_000 }, async t => {
 t.test('karst bench micro times the codecs and the Raft library', async t => {
   const { code, said } = await karst('bench', 'micro', 'wire', 'raft', '--seconds', '0.01', '--dir', t.testdir())
   t.equal(code, 0, said)
-  t.match(said, /^wire +decode RawGet request +\d+\.\d+ .*^raft +ReadIndex round +\d+\.\d+ /ms)
+  t.match(said, /^wire +decode RawGet request +[\d,]+\.\d+ .*^raft +ReadIndex round +[\d,]+\.\d+ /ms)
 })
 
 t.test('the first success counts, however many attempts hang or fail', async t => {
