@@ -1,23 +1,30 @@
 /** Which responses end a store's round with its witnesses. */
 import t from 'tap'
-import type { Env } from '../../src/common/env.js'
-import { ok } from '../../src/common/result.js'
+import type { Env, Timer } from '../../src/common/env.js'
+import { err, ok } from '../../src/common/result.js'
 import { Witnesses } from '../../src/server/reverts/witnesses.js'
 import type { CallFailure, CallResult, RpcChannel } from '../../src/transport/api.js'
 
 type Done = (result: CallResult<'ReportSynced'>) => void
+type Result = Extract<CallResult<'ReportSynced'>, { answered: true }>['result']
 
 /** Three witnesses whose calls the test ends. No time passes. */
 class Site {
   readonly witnesses: Witnesses
-  readonly calls: Record<string, Done[]> = { a: [], b: [], c: [] }
+  readonly calls: Record<string, Done[]> = { a: [], b: [], c: [], d: [], e: [] }
+  readonly timers: (() => void)[] = []
   isOver = false
 
   constructor() {
-    const env = { clock: { monotonicMs: () => 0 }, setTimer: () => ({ cancel: () => {} }) } as unknown as Env
+    const setTimer = (_ms: number, run: () => void): Timer => {
+      this.timers.push(run)
+      return { cancel: () => {} }
+    }
+    const env = { clock: { monotonicMs: () => 0 }, setTimer } as unknown as Env
     const openChannel = (address: string): RpcChannel =>
       ({
         send: (_name: string, _request: unknown, _options: unknown, done: Done) => this.calls[address]!.push(done),
+        close: () => {},
       }) as unknown as RpcChannel
     this.witnesses = new Witnesses({
       env,
@@ -25,13 +32,12 @@ class Site {
       report: () => ({ incarnation: 1, count: 1 }),
       onResponse: () => {},
     })
-    this.witnesses.learnMemberAddresses(Object.keys(this.calls))
+    this.witnesses.learnMemberAddresses(['a', 'b', 'c'])
     this.witnesses.notify()
   }
 
-  respond(address: string): void {
-    for (const done of this.calls[address]!.splice(0))
-      done({ answered: true, result: ok({ incarnation: 1, count: 1, stores: [] }) })
+  respond(address: string, result: Result = ok({ incarnation: 1, count: 1, stores: [] })): void {
+    for (const done of this.calls[address]!.splice(0)) done({ answered: true, result })
   }
   fail(address: string, kind: CallFailure['kind'], sent: boolean): void {
     for (const done of this.calls[address]!.splice(0)) done({ answered: false, failure: { kind, sent, reason: '' } })
@@ -70,3 +76,22 @@ for (const [kind, sent] of [
     site.respond('b')
     t.ok(site.isOver)
   })
+
+t.test(
+  'a member that is starting is asked until it names its stores, and then each of those is waited for',
+  async t => {
+    const site = new Site()
+    site.witnesses.askThrough('a', 1_000, () => {
+      site.isOver = true
+    })
+    site.respond('a', err({ kind: 'ServerIsBusy', reason: 'starting', backoffMs: 1 }))
+    t.notOk(site.isOver)
+    site.timers.pop()!()
+    const stores = ['d', 'e'].map((address, storeId) => ({ storeId: storeId + 1, address }))
+    site.respond('a', ok({ incarnation: 1, count: 1, stores }))
+    site.respond('d')
+    t.notOk(site.isOver)
+    site.fail('e', 'Refused', false)
+    t.ok(site.isOver)
+  },
+)

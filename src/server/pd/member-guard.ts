@@ -107,7 +107,7 @@ export class MemberGuard implements RevertRecord {
   get log(): RaftLog {
     return this.#guard.log
   }
-  /** The stores that this member has chosen as witnesses, without those that other members have named. */
+  /** The stores among its witnesses. */
   get stores(): MemberWitnesses['stores'] {
     return this.#stores
   }
@@ -148,8 +148,8 @@ export class MemberGuard implements RevertRecord {
   }
 
   /** See `RevertGuard.confirm`. */
-  confirm(done: () => void): void {
-    this.#guard.confirm(done)
+  confirm(done: () => void, memberAddress: string | undefined): void {
+    this.#guard.confirm(done, memberAddress)
   }
 
   /** Reports a sync at once, unless it has only periodic entries or a commit index. */

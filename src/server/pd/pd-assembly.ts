@@ -174,8 +174,10 @@ export class PdAssembly {
   readonly #onReport: RpcHandler<'ReportSynced'> = (request, respond, context) => {
     const { clusterId = 0n, role } = context
     const own = this.clusterId === 0n ? this.#guard?.storedClusterId : this.clusterId
-    if (this.#witness === undefined || (clusterId !== 0n && clusterId !== own))
+    if (this.#witness === undefined)
       return respond(err({ kind: 'ServerIsBusy', reason: 'this PD member is starting', backoffMs: startingBackoffMs }))
+    if (clusterId !== 0n && clusterId !== own)
+      return respond(err({ kind: 'InvalidArgument', reason: `this PD member does not know cluster ${clusterId}` }))
     const stores = role === 'pd' && this.#guard ? this.#guard.stores : []
     respond(ok({ ...this.#witness.exchange(request, context), stores }))
   }
@@ -208,7 +210,7 @@ export class PdAssembly {
       secret,
       hello: this.hello,
       incarnations: this.#incarnations,
-      hold: guard && (release => guard.confirm(release)),
+      hold: guard && ((release, address) => guard.confirm(release, address)),
       addressOf: to => {
         const url = this.node?.directory.urlOf(to)
         return url === undefined ? undefined : withoutScheme(url)

@@ -120,9 +120,18 @@ export class RevertGuard {
     this.witnesses.notify()
   }
 
-  /** Calls back after a round that began after this call, and never if the node is an earlier copy. */
-  confirm(done: () => void): void {
-    this.#waiting.push(done)
+  /**
+   * Calls back after a round that began after this call, and never if the node is an earlier copy.
+   * @param memberAddress  of a PD member to `askThrough` meanwhile
+   */
+  confirm(done: () => void, memberAddress?: string): void {
+    let pending = memberAddress === undefined ? 1 : 2
+    const onAsked = (): void => {
+      if (--pending === 0 && this.#status.kind === 'running') done()
+    }
+    if (memberAddress !== undefined)
+      this.witnesses.askThrough(memberAddress, this.#ports.waits.atNewLink.limitMs, onAsked)
+    this.#waiting.push(onAsked)
     this.#rounds.request(roundMs)
   }
 
@@ -130,7 +139,7 @@ export class RevertGuard {
     if (this.#status.kind !== 'running') return
     const callers = this.#waiting.splice(0)
     this.witnesses.round(this.#ports.waits.atNewLink, () => {
-      if (this.#status.kind === 'running') for (const done of callers) done()
+      for (const done of callers) done()
     })
   }
 

@@ -9,6 +9,19 @@ import { noReport, type SyncReport } from './sync-witness.js'
 
 type WitnessStore = Responses['ReportSynced']['stores'][number]
 
+interface Whereabouts {
+  readonly name: string
+  readonly address: string
+  readonly node: NodeRef
+}
+
+const memberAt = (address: string): Whereabouts => ({ name: `the PD member at ${address}`, address, node: anyMember })
+const storeAt = ({ storeId: id, address }: WitnessStore): Whereabouts => ({
+  name: `store ${id} at ${address}`,
+  address,
+  node: storeRef(storeId(id)),
+})
+
 export interface WitnessPorts {
   readonly env: Env
   readonly openChannel: (address: string) => RpcChannel
@@ -45,8 +58,9 @@ class Witness {
   isAway = false
   /** Whether the witness has taken the last report that was sent. */
   isInformed = false
-  /** The stores that its last response has named as witnesses. */
-  namedStores: readonly WitnessStore[] = []
+  /** From a PD member's last response: the stores among its own witnesses, or that it is not a witness yet. */
+  referral: readonly WitnessStore[] | 'starting' = []
+  readonly name: string
   readonly #ports: WitnessPorts
   readonly #channel: RpcChannel
   readonly #pacer: Pacer
@@ -56,12 +70,8 @@ class Witness {
   #isConsulted = false
   #state: 'idle' | 'sending' | 'sendingOutdated' | 'closed' = 'idle'
 
-  constructor(
-    ports: WitnessPorts,
-    readonly name: string,
-    address: string,
-    node: NodeRef,
-  ) {
+  constructor(ports: WitnessPorts, { name, address, node }: Whereabouts) {
+    this.name = name
     this.#ports = ports
     this.#channel = expecting(node, ports.openChannel(address))
     this.#pacer = new Pacer(ports.env, reportBurst, () => {
@@ -73,6 +83,10 @@ class Witness {
         if (isOutdated || (!hasResponded && !this.isAway)) this.notify()
       })
     })
+  }
+
+  get isConnected(): boolean {
+    return this.#channel.isConnected
   }
 
   /** Reports soon. */
@@ -102,10 +116,12 @@ class Witness {
     this.#channel.send('ReportSynced', isWithheld ? noReport : report, { timeoutMs, limitMs: responseMsMax }, call => {
       this.isAway = !call.answered && !call.failure.sent && call.failure.kind !== 'ConnectionLost'
       this.isInformed = call.answered && call.result.ok
+      if (call.answered && call.result.ok) this.referral = call.result.value.stores.slice(0, peerWitnessesMax)
+      else
+        this.referral = call.answered && !call.result.ok && call.result.error.kind === 'ServerIsBusy' ? 'starting' : []
       // A node of the previous release responds with an error, and remembers nothing.
       if (call.answered && call.result.ok && this.#state !== 'closed') {
         this.#isConsulted = true
-        this.namedStores = call.result.value.stores.slice(0, peerWitnessesMax)
         this.#ports.onResponse(call.result.value, this.name)
         if (isWithheld) this.notify()
       }
@@ -139,7 +155,8 @@ export class Witnesses {
   #members = new Map<string, Witness>()
   #peers = new Map<string, Witness>()
   #all: readonly Witness[] = []
-  #ownStores: readonly WitnessStore[] = []
+  /** Those that are asked only once. */
+  readonly #temporary = new Set<Witness>()
   #storeCount = 1
   #isClosed = false
 
@@ -156,8 +173,7 @@ export class Witnesses {
   }
 
   learnMemberAddresses(addresses: readonly string[]): void {
-    const wanted = addresses.map(address => ({ name: `the PD member at ${address}`, address, node: anyMember }))
-    this.#members = this.#replace(this.#members, wanted)
+    this.#members = this.#replace(this.#members, addresses.map(memberAt))
     this.#update()
   }
 
@@ -166,26 +182,16 @@ export class Witnesses {
     this.reportTo(peerWitnessesOf(ownId, stores))
   }
 
-  /** Sets the stores among the witnesses. Those that PD's members have named are added. */
+  /** Sets the stores among the witnesses. */
   reportTo(stores: readonly WitnessStore[]): void {
-    this.#ownStores = stores
-    const named = [...this.#members.values()].flatMap(member => member.namedStores)
-    const wanted = [...stores, ...named].map(({ storeId: id, address }) => ({
-      name: `store ${id} at ${address}`,
-      address,
-      node: storeRef(storeId(id)),
-    }))
-    this.#peers = this.#replace(this.#peers, wanted)
+    this.#peers = this.#replace(this.#peers, stores.map(storeAt))
     this.#update()
   }
 
-  #replace(
-    before: ReadonlyMap<string, Witness>,
-    wanted: readonly { readonly name: string; readonly address: string; readonly node: NodeRef }[],
-  ): Map<string, Witness> {
+  #replace(before: ReadonlyMap<string, Witness>, wanted: readonly Whereabouts[]): Map<string, Witness> {
     const after = new Map<string, Witness>()
-    for (const { name, address, node } of this.#isClosed ? [] : wanted)
-      if (!after.has(name)) after.set(name, before.get(name) ?? new Witness(this.#ports, name, address, node))
+    for (const one of this.#isClosed ? [] : wanted)
+      if (!after.has(one.name)) after.set(one.name, before.get(one.name) ?? new Witness(this.#ports, one))
     for (const [name, witness] of before) if (!after.has(name)) witness.close()
     return after
   }
@@ -205,22 +211,11 @@ export class Witnesses {
     for (const witness of this.#all) if (!witness.isInformed) witness.notify()
   }
 
-  /** Reports to all witnesses now, and once more if a PD member names a store that was not among them. */
-  round(wait: RoundWait, done: () => void): void {
-    this.reportTo(this.#ownStores)
-    const asked = this.#all
-    this.#ask(wait, () => {
-      this.reportTo(this.#ownStores)
-      if ([...this.#peers.values()].every(peer => asked.includes(peer))) done()
-      else this.#ask(wait, done)
-    })
-  }
-
   /**
-   * Ends when each witness has responded or failed, or when a wait is over.
+   * Reports to all witnesses now. The round ends when each has responded or failed, or when a wait is over.
    * The majority is of those that were reachable at the last report, if any was. The others know less, and may still be away.
    */
-  #ask({ graceMs, quorumGraceMs, limitMs }: RoundWait, done: () => void): void {
+  round({ graceMs, quorumGraceMs, limitMs }: RoundWait, done: () => void): void {
     const { env } = this.#ports
     const all = this.#all
     const present = all.filter(witness => !witness.isAway)
@@ -248,8 +243,47 @@ export class Witnesses {
       })
   }
 
+  /**
+   * Asks a PD member, and then those of its store witnesses that this node lacks, because a copy may be older than they are.
+   * A member that is starting takes no part in Raft yet, so it is asked until it has started.
+   * @param limitMs  for the stores
+   */
+  askThrough(address: string, limitMs: number, done: () => void): void {
+    const { env } = this.#ports
+    this.#ask(memberAt(address), ({ referral }) => {
+      if (referral === 'starting') return void env.setTimer(reportMs, () => this.askThrough(address, limitMs, done))
+      const pending = new Set(referral.map(storeAt).filter(({ name }) => !this.#peers.has(name)))
+      if (pending.size === 0) return done()
+      const end = (): void => {
+        pending.clear()
+        timer.cancel()
+        done()
+      }
+      const timer = env.setTimer(limitMs, end)
+      for (const store of pending)
+        this.#ask(store, () => {
+          if (pending.delete(store) && pending.size === 0) end()
+        })
+    })
+  }
+
+  /** Without a connection it opens a channel for this request, because the usual one may be waiting to redial. */
+  #ask(node: Whereabouts, done: (witness: Witness) => void): void {
+    if (this.#isClosed) return
+    const known = this.#members.get(node.name)
+    if (known?.isConnected === true) return known.request(() => done(known))
+    const witness = new Witness(this.#ports, node)
+    this.#temporary.add(witness)
+    witness.request(() => {
+      this.#temporary.delete(witness)
+      witness.close()
+      done(witness)
+    })
+  }
+
   close(): void {
     this.#isClosed = true
+    for (const witness of this.#temporary) witness.close()
     this.learnMembers([])
     this.#peers = this.#replace(this.#peers, [])
     this.#update()

@@ -27,8 +27,8 @@ export interface RaftLinksOptions {
   readonly compression?: Compression | undefined
   /** Called when an authenticated node reports a newer incarnation of this one. This process must then exit. */
   readonly onSuperseded?: (() => void) | undefined
-  /** Called for each new connection. Its messages wait until `release` is called. Default: they do not wait. */
-  readonly hold?: ((release: () => void) => void) | undefined
+  /** Called for each new connection, with its address. Its messages wait until `release` is called. Default: they do not wait. */
+  readonly hold?: ((release: () => void, address: string | undefined) => void) | undefined
   /** Returns a store's address, or undefined if it is not known now. Called at every dial. */
   readonly addressOf: (to: StoreId) => string | undefined
   /** onUp and onDown are called in later event-loop iterations, and alternate: up, down, up … */

@@ -31,7 +31,7 @@ export interface RaftTargetParts {
   readonly secret: ClusterSecret
   readonly incarnations: Incarnations | undefined
   readonly addressOf: (to: StoreId) => string | undefined
-  readonly hold: ((release: () => void) => void) | undefined
+  readonly hold: ((release: () => void, address: string | undefined) => void) | undefined
   readonly counters: Counters
   readonly paths: PeerPaths
   readonly compression: Compression | undefined
@@ -203,7 +203,7 @@ export class RaftTarget implements LinkOwner {
       this.flush()
     }
     if (this.#parts.hold === undefined) release()
-    else this.#parts.hold(release)
+    else this.#parts.hold(release, this.#parts.addressOf(this.to))
   }
 
   /** Raft frames have no responses, so any incoming frame is an error. */
