@@ -2,6 +2,7 @@
 import t from 'tap'
 import { peerId } from '../../../src/common/ids.js'
 import type { PeerRole } from '../../../src/common/cluster/region.js'
+import { nodeLabel } from '../../../src/meta/nodes.js'
 import type { ModelRegion } from '../../../src/sim/pd-model/model-region.js'
 import type { ModelStore } from '../../../src/sim/pd-model/model-store.js'
 import { evenly } from '../../../src/sim/pd-model/model.js'
@@ -246,3 +247,17 @@ for (const role of ['learner', 'voter'] as const)
     t.equal(model.regions[0]!.peers.length, 4)
     t.same(model.explain('store', leaving.storeId).obstacles, [])
   })
+
+t.test('a move within another node replaces nothing', async t => {
+  const model = new Model(0)
+  const [leaving, second, third, sibling] = ['a', 'b', 'c', 'b'].map(node => model.addStore({ [nodeLabel]: node }))
+  model.addStore({ [nodeLabel]: 'd' }, 10 * mib)
+  model.fill(1, () => [leaving!, second!, third!])
+  model.steer('pause', 'all')
+  addExtra(model, model.regions[0]!, sibling!, 'learner')
+  model.run(1_000)
+  model.steer('resume', 'all')
+  t.match(model.explain('store', leaving!.storeId).obstacles, [
+    /96 MiB must move, and the other stores have room for 8 MiB/,
+  ])
+})

@@ -24,29 +24,29 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
   const { config } = round.cluster
   const others = round.serving.filter(one => !leaving.includes(one))
   const layout = rulesOf(config, config.maxReplicas)
-  const ranges = new Set<KeyRules>()
+  const ranges = new Map<KeyRules, KeyRules>()
   const stuck: string[] = []
   const shared = new Map<object, number>()
   let replacedBytes = 0
-  const serving = new Set(others.map(store => store.storeId))
+  const serving = new Set(others)
   const budget = new StepBudget()
   for (const id of yield* regionsOn(round, leaving, budget)) {
     if (budget.spend()) yield
     const region = round.cluster.tree.byId(id)
     if (region === undefined) continue
-    const rules = layout.at(region.start)
-    ranges.add(rules)
-    const voters = region.peers().filter(peer => peer.role !== 'learner')
-    const staying = (peers: readonly { readonly storeId: StoreId }[]): readonly StoreSums[] =>
-      peers.flatMap(peer => round.stores.get(peer.storeId) ?? []).filter(store => !leaving.includes(store))
+    const rules = ranges.getOrInsertComputed(layout.at(region.start), given => relaxed(given, round.views))
+    const peers = region.peers()
+    const voters = peers.filter(peer => peer.role !== 'learner')
+    const storesOf = (some: typeof peers): readonly StoreSums[] =>
+      some.flatMap(peer => round.stores.get(peer.storeId) ?? [])
+    const stays = (store: StoreSums): boolean => !leaving.includes(store)
+    const stores = storesOf(peers)
+    const staying = stores.filter(stays)
     // A move that is under way has already placed the new replica.
-    const missing = Math.max(
-      0,
-      rules.voters + rules.learners - region.peers().filter(peer => serving.has(peer.storeId)).length,
-    )
-    const departing = region.peers().filter(peer => leaving.some(store => store.storeId === peer.storeId)).length
-    replacedBytes += Math.max(0, departing - missing) * region.approximateBytes
-    const holders = [...staying(region.peers()).map(store => store.view), ...staying(voters).map(voterPlaceOf)]
+    const placed = new Set(staying.filter(store => serving.has(store)).map(voterPlaceOf)).size
+    const missing = Math.max(0, rules.voters + rules.learners - placed)
+    replacedBytes += Math.max(0, stores.length - staying.length - missing) * region.approximateBytes
+    const holders = [...staying.map(store => store.view), ...storesOf(voters).filter(stays).map(voterPlaceOf)]
     for (const place of new Set(missing > 0 ? holders : []))
       shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
     const responsive = voters.filter(peer => round.views.get(peer.storeId)?.standing.isResponsive === true).length
@@ -57,8 +57,7 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
   }
   const lacks = [
     ...new Set(
-      [...ranges].flatMap(given => {
-        const rules = relaxed(given, round.views)
+      [...ranges.values()].flatMap(rules => {
         const ofNodes = lackOfNodes(rules, others)
         return ofNodes.length > 0 ? ofNodes : lackOfStores(rules, leaving, others)
       }),
@@ -159,11 +158,11 @@ function lackOfSpace(
   for (const store of others)
     freeByPlace.set(voterPlaceOf(store), (freeByPlace.get(voterPlaceOf(store)) ?? 0) + freeBytesOf(store))
   // The sizes stay whole numbers, because what the places can receive may add up to exactly `size`.
-  const size = sizeOn(leaving) - replacedBytes
+  const size = Math.max(0, sizeOn(leaving) - replacedBytes)
   const room = [...freeByPlace].reduce(
-    (sum, [place, free]) => sum + Math.min(free / diskShare, size - (shared.get(place) ?? 0)),
+    (sum, [place, free]) => sum + Math.min(free / diskShare, Math.max(0, size - (shared.get(place) ?? 0))),
     0,
   )
   const mib = (count: number): string => `${Math.round((diskShare * count) / 2 ** 20)} MiB`
-  return size <= room ? [] : [`it holds ${mib(size)}, and the other stores have room for ${mib(room)}: add space`]
+  return size <= room ? [] : [`${mib(size)} must move, and the other stores have room for ${mib(room)}: add space`]
 }
