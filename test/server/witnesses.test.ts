@@ -95,3 +95,16 @@ t.test(
     t.ok(site.isOver)
   },
 )
+
+t.test('a member whose request fails is asked three times', async t => {
+  const site = new Site()
+  site.witnesses.askThrough('d', 1_000, () => {
+    site.isOver = true
+  })
+  for (let failures = 1; failures <= 3; failures++) {
+    t.equal(site.calls['d']!.length, 1)
+    site.fail('d', 'ConnectionLost', true)
+    t.equal(site.isOver, failures === 3)
+    if (!site.isOver) site.timers.pop()!()
+  }
+})

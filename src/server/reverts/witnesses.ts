@@ -48,6 +48,8 @@ const pdStoresMax = 16
 /** The stores that a node reports to. */
 export const peerWitnessesMax = 3
 const responseMsMax = 5_000
+/** After this many requests without a response, a new connection stops waiting for its PD member. */
+const memberFailuresMax = 3
 /** A connection that outlasted a snapshot of the machine may swallow requests without failing. */
 const silentMsMax = 400
 
@@ -248,10 +250,13 @@ export class Witnesses {
    * A member that is starting takes no part in Raft yet, so it is asked until it has started.
    * @param limitMs  for the stores
    */
-  askThrough(address: string, limitMs: number, done: () => void): void {
+  askThrough(address: string, limitMs: number, done: () => void, failures = 0): void {
     const { env } = this.#ports
-    this.#ask(memberAt(address), ({ referral }) => {
-      if (referral === 'starting') return void env.setTimer(reportMs, () => this.askThrough(address, limitMs, done))
+    const again = (failed: number): void =>
+      void env.setTimer(reportMs, () => this.askThrough(address, limitMs, done, failed))
+    this.#ask(memberAt(address), ({ referral }, hasResponded) => {
+      if (!hasResponded && failures + 1 < memberFailuresMax) return again(failures + 1)
+      if (referral === 'starting') return again(failures)
       const pending = new Set(referral.map(storeAt).filter(({ name }) => !this.#peers.has(name)))
       if (pending.size === 0) return done()
       const end = (): void => {
@@ -268,16 +273,16 @@ export class Witnesses {
   }
 
   /** Without a connection it opens a channel for this request, because the usual one may be waiting to redial. */
-  #ask(node: Whereabouts, done: (witness: Witness) => void): void {
+  #ask(node: Whereabouts, done: (witness: Witness, hasResponded: boolean) => void): void {
     if (this.#isClosed) return
     const known = this.#members.get(node.name)
-    if (known?.isConnected === true) return known.request(() => done(known))
+    if (known?.isConnected === true) return known.request(hasResponded => done(known, hasResponded))
     const witness = new Witness(this.#ports, node)
     this.#temporary.add(witness)
-    witness.request(() => {
+    witness.request(hasResponded => {
       this.#temporary.delete(witness)
       witness.close()
-      done(witness)
+      done(witness, hasResponded)
     })
   }
 
