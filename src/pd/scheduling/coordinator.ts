@@ -347,6 +347,11 @@ export class Coordinator {
     const { operator, source, by } = ended
     this.history.add(noteOf(ended, outcome, detail), nowMs)
     if (by === scatterName) this.scatterer.onEnd(operator.regionId, outcome, nowMs)
+    for (const step of ended.steps) {
+      if (step.kind !== 'addLearner') continue
+      if (outcome === 'done' && ended.steps.length > 1) conditions.moveFailures.forget(step.peer.storeId)
+      if (outcome === 'late' && source === 'scheduler') conditions.moveFailures.failed(step.peer.storeId, nowMs)
+    }
     if (source !== 'scheduler' || outcome === 'done') return
     // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)

@@ -125,7 +125,11 @@ export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0):
   const space = spaceAfter(round, store, bytes)
   const isShort = isLowSpace(space, view.regions, config) || !hasSpaceFor(space, 0)
   const { absence, replicaBar } = conditions.of(storeId)
-  return absence ?? (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : replicaBar)
+  return (
+    absence ??
+    (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : replicaBar) ??
+    conditions.moveFailures.refusal(storeId, round.nowMs)
+  )
 }
 
 export function moveDelay(round: Round, store: StoreSums, way: 'add' | 'remove'): string | undefined {

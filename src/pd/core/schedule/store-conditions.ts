@@ -12,10 +12,10 @@ import { leaderBarAmong, verdictsOf, type StoreFacts, type StoreVerdict } from '
 import { evictionOf } from './scheduler-names.js'
 import type { SchedulingState } from './scheduling-state.js'
 import { SlowStores } from './slow-stores.js'
-import { TransferRefusals } from './transfer-refusals.js'
+import { MoveFailures, TransferFailures } from './target-failures.js'
 
 export interface ConditionsPort {
-  readonly config: SpaceConfig & { readonly slowRecoveryMs: number }
+  readonly config: SpaceConfig & { readonly slowRecoveryMs: number; readonly operatorTimeoutMs: number }
   readonly tree: RegionTree
   readonly liveness: StoreLiveness
   readonly nowMs: () => number
@@ -45,7 +45,8 @@ const unknownStore: StoreVerdict = {
 /** Gathers the facts for the stores' verdicts (../stores/store-verdict.ts), and keeps the verdicts until a fact changes. */
 export class StoreConditions {
   readonly slow: SlowStores
-  readonly refusals = new TransferRefusals()
+  readonly refusals = new TransferFailures()
+  readonly moveFailures: MoveFailures
   readonly #port: ConditionsPort
   readonly #doubts = new Map<StoreId, string>()
   /** What mattered in each store's last heartbeat. */
@@ -55,6 +56,7 @@ export class StoreConditions {
 
   constructor(port: ConditionsPort) {
     this.#port = port
+    this.moveFailures = new MoveFailures(port.config.operatorTimeoutMs)
     this.slow = new SlowStores(port.config.slowRecoveryMs, () => port.state().nodes)
   }
 
@@ -164,5 +166,6 @@ export class StoreConditions {
     this.#doubts.delete(store)
     this.slow.forget(store)
     this.refusals.forget(store)
+    this.moveFailures.forget(store)
   }
 }
