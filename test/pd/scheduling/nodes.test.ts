@@ -394,7 +394,7 @@ t.test('removal counts only the space that can take the replicas', async t => {
     model.fillApart(12, 100 * mib)
     t.match(
       model.explain('store', model.a[0].storeId).obstacles.join(),
-      isOneDisk ? /^$/ : /holds 600 MiB.* room for 200 MiB/,
+      isOneDisk ? /^$/ : /600 MiB must move.* room for 200 MiB/,
     )
   }
 })

@@ -43,7 +43,8 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
     const stores = storesOf(peers)
     const staying = stores.filter(stays)
     // A move that is under way has already placed the new replica.
-    const placed = new Set(staying.filter(store => serving.has(store)).map(voterPlaceOf)).size
+    const present = staying.filter(store => serving.has(store))
+    const placed = Math.min(present.length, new Set(present.map(voterPlaceOf)).size + rules.learners)
     const missing = Math.max(0, rules.voters + rules.learners - placed)
     replacedBytes += Math.max(0, stores.length - staying.length - missing) * region.approximateBytes
     const holders = [...staying.map(store => store.view), ...storesOf(voters).filter(stays).map(voterPlaceOf)]
