@@ -10,8 +10,8 @@ import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
 import { MoveHistory } from '../core/operators/move-history.js'
 import { noteOf, OperatorHistory } from '../core/operators/operator-history.js'
-import type { OperatorPlan } from '../core/operators/operator-steps.js'
-import type { EndListener } from '../core/operators/operators.js'
+import { votersOf, type OperatorPlan } from '../core/operators/operator-steps.js'
+import type { EndListener, OperatorOutcome, PendingOperator } from '../core/operators/operators.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
 import { Cooldowns } from '../core/schedule/cooldowns.js'
@@ -204,6 +204,7 @@ export class Coordinator {
     if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
     this.#roundAtMs = nowMs
     cooldowns.expire(nowMs)
+    this.cluster.conditions.failedTargets.expire(nowMs)
     this.#evaluateSlowStores()
     this.#endPauses()
     this.nodeKeeper.onTick()
@@ -347,11 +348,7 @@ export class Coordinator {
     const { operator, source, by } = ended
     this.history.add(noteOf(ended, outcome, detail), nowMs)
     if (by === scatterName) this.scatterer.onEnd(operator.regionId, outcome, nowMs)
-    for (const step of ended.steps) {
-      if (step.kind !== 'addLearner') continue
-      if (outcome === 'done' && ended.steps.length > 1) conditions.moveFailures.forget(step.peer.storeId)
-      if (outcome === 'late' && source === 'scheduler') conditions.moveFailures.failed(step.peer.storeId, nowMs)
-    }
+    this.#trackTargets(ended, outcome)
     if (source !== 'scheduler' || outcome === 'done') return
     // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
@@ -360,6 +357,27 @@ export class Coordinator {
     const to = operator.peer.storeId
     conditions.doubt(to, 'did not complete a leader transfer')
     if (from !== undefined && cause === 'notTaken') conditions.refusals.failed(from, to, nowMs)
+  }
+
+  /** Without a back-off, a broken link between two stores would make balancing copy regions and move their leaders in vain for ever. */
+  #trackTargets({ operator, steps, at, source }: PendingOperator, outcome: OperatorOutcome): void {
+    const { conditions } = this.cluster
+    const { failedTargets } = conditions
+    const region = this.#port.tree.byId(operator.regionId)
+    if (outcome === 'done') for (const { storeId } of steps.flatMap(votersOf)) failedTargets.succeeded(storeId)
+    if (outcome === 'done' || source !== 'scheduler' || region === undefined) return
+    for (const { peerId, storeId } of steps.slice(at).flatMap(votersOf)) {
+      const isUnreached =
+        region.down.some(down => down.peerId === peerId) || (outcome === 'late' && region.pending.includes(peerId))
+      // Moves that fail together count once. PD knows by itself when a store that is down returns.
+      const counts = !failedTargets.isPaused(storeId, this.nowMs) && conditions.of(storeId).absence === undefined
+      if (isUnreached && counts)
+        failedTargets.failed(
+          storeId,
+          `a move to store ${storeId} failed, because its replica did not respond`,
+          this.nowMs,
+        )
+    }
   }
 
   /** Called when the store is a tombstone. */

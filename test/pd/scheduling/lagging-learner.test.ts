@@ -123,3 +123,23 @@ t.test('a manual joint change with an existing learner survives its own leader t
   cluster.beat({ leader: second, term: 6, pending: [cluster.learner] })
   t.match(cluster.beat({ leader: second, term: 6 }), [{ kind: 'changePeers' }])
 })
+
+t.test('a store that responds to PD but not the leader gets no replicas for a time, which doubles', async t => {
+  const cluster = new Cluster()
+  const replicasText = (store: number): string | undefined =>
+    mustOk(cluster.group, 'Explain', { subject: 'store', name: String(store) }).facts.find(fact =>
+      fact.startsWith('replicas:'),
+    )
+  const { storeId } = cluster.learner
+  for (const seconds of [10, 20, 40]) {
+    cluster.move(cluster.voters[2])
+    cluster.beat({ pending: [cluster.learner], down: [{ peer: cluster.learner, downSeconds: 25 }] })
+    t.match(replicasText(storeId), new RegExp(`a move to store ${storeId} failed.*next attempt in ${seconds} s`))
+    t.equal(replicasText(cluster.stores[4]!), 'replicas: it can receive more')
+    for (let passed = 0; passed < seconds; passed += 5) {
+      cluster.run(5_000)
+      cluster.beat({})
+    }
+    t.equal(replicasText(storeId), 'replicas: it can receive more')
+  }
+})

@@ -180,24 +180,3 @@ t.test('a removal that would need a failed voter is replanned', async t => {
   model.run(15_000 + replanMs)
   t.equal(layout(), votersOn(...ids.filter(id => id !== victim?.storeId)))
 })
-
-t.test(
-  'balancing tries less and less often a store whose replicas never become voters, and uses it once they do',
-  async t => {
-    const model = new Model(4, { operatorTimeoutMs: minute })
-    const { groups } = model
-    const carryOut = groups.carryOut.bind(groups)
-    const attemptsInMinute = new Set<number>()
-    let minutes = 0
-    groups.carryOut = (store, step) => {
-      if (step.kind === 'addLearner') attemptsInMinute.add(minutes)
-      if (votersOf(step).length === 0) carryOut(store, step)
-    }
-    model.fill(12, () => model.first.slice(0, 3))
-    for (; minutes < 40; minutes++) model.run(minute)
-    const late = [...attemptsInMinute].filter(at => at >= 20)
-    t.ok(late.length > 0 && late.length <= 4, `attempts in the minutes ${[...attemptsInMinute].join()}`)
-    groups.carryOut = carryOut
-    model.until('the store has its share', () => model.first[3].regions >= 7, 20 * minute)
-  },
-)

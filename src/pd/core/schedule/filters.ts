@@ -128,7 +128,7 @@ export function replicaTargetRefusal(round: Round, store: StoreSums, bytes = 0):
   return (
     absence ??
     (isShort ? `store ${storeId} is short of space: ${spaceText(view.space)}` : replicaBar) ??
-    conditions.moveFailures.refusal(storeId, round.nowMs)
+    conditions.failedTargets.reason(storeId, round.nowMs)
   )
 }
 

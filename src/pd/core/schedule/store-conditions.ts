@@ -1,3 +1,4 @@
+import { Backoffs } from '../../../common/flow/backoffs.js'
 import type { StoreId } from '../../../common/ids.js'
 import type { ConditionKind } from '../../../meta/conditions.js'
 import { keepsVote } from '../../../common/cluster/region.js'
@@ -12,10 +13,10 @@ import { leaderBarAmong, verdictsOf, type StoreFacts, type StoreVerdict } from '
 import { evictionOf } from './scheduler-names.js'
 import type { SchedulingState } from './scheduling-state.js'
 import { SlowStores } from './slow-stores.js'
-import { MoveFailures, TransferFailures } from './target-failures.js'
+import { TransferRefusals } from './transfer-refusals.js'
 
 export interface ConditionsPort {
-  readonly config: SpaceConfig & { readonly slowRecoveryMs: number; readonly operatorTimeoutMs: number }
+  readonly config: SpaceConfig & { readonly slowRecoveryMs: number }
   readonly tree: RegionTree
   readonly liveness: StoreLiveness
   readonly nowMs: () => number
@@ -28,6 +29,7 @@ export interface ConditionsPort {
   }
 }
 
+const targetWaitMs = { min: 10_000, max: 600_000 }
 /** What depends only on time or on region counts may be this old in a verdict. */
 const verdictAgeMsMax = 100
 
@@ -45,8 +47,9 @@ const unknownStore: StoreVerdict = {
 /** Gathers the facts for the stores' verdicts (../stores/store-verdict.ts), and keeps the verdicts until a fact changes. */
 export class StoreConditions {
   readonly slow: SlowStores
-  readonly refusals = new TransferFailures()
-  readonly moveFailures: MoveFailures
+  readonly refusals = new TransferRefusals()
+  /** The stores that schedulers send no replicas to for now, because a region's leader could not reach them. */
+  readonly failedTargets = new Backoffs<StoreId>(targetWaitMs.min, targetWaitMs.max)
   readonly #port: ConditionsPort
   readonly #doubts = new Map<StoreId, string>()
   /** What mattered in each store's last heartbeat. */
@@ -56,7 +59,6 @@ export class StoreConditions {
 
   constructor(port: ConditionsPort) {
     this.#port = port
-    this.moveFailures = new MoveFailures(port.config.operatorTimeoutMs)
     this.slow = new SlowStores(port.config.slowRecoveryMs, () => port.state().nodes)
   }
 
@@ -166,6 +168,5 @@ export class StoreConditions {
     this.#doubts.delete(store)
     this.slow.forget(store)
     this.refusals.forget(store)
-    this.moveFailures.forget(store)
   }
 }
