@@ -2961,9 +2961,14 @@ interface ReportSyncedRequest {
     readonly incarnation: number;
     readonly count: number;
 }
+interface WitnessStore {
+    readonly storeId: number;
+    readonly address: string;
+}
 interface ReportSyncedResponse {
     readonly incarnation: number;
     readonly count: number;
+    readonly stores: readonly (WitnessStore)[];
 }
 interface KvGetRequest {
     readonly context: RequestContext;

@@ -1,4 +1,4 @@
-import type { RegionId, StoreId } from '../../../common/ids.js'
+import type { RegionId } from '../../../common/ids.js'
 import { isMajority } from '../../../common/quorum.js'
 import { labelOf } from '../../../meta/labels.js'
 import { diskLabel } from '../../../meta/nodes.js'
