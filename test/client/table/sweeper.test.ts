@@ -121,15 +121,17 @@ test(
   async (t, world, client) => {
     const rows = range(0, 2_000).map(id => world.session(id, -hourMs))
     await createSessions(client, 'a', rows)
-    const reads = { now: 0, most: 0 }
+    // A batch begins with a scan. Those before the first prewrite are left out, because they may meet the inserts' locks.
+    const scans = { sincePrewrite: -Infinity, most: 0 }
     startSweeper(world, async name => {
-      if (name !== 'KvGet') return
-      reads.most = Math.max(reads.most, ++reads.now)
-      await world.cluster.pause(50)
-      reads.now--
+      if (name === 'KvScan') scans.sincePrewrite++
+      if (name === 'KvGet') await world.cluster.pause(50)
+      if (name !== 'KvPrewrite') return
+      scans.most = Math.max(scans.most, scans.sincePrewrite)
+      scans.sincePrewrite = 0
     })
     await world.cluster.pause(sweptWithinMs)
-    t.same([reads.most, await storedKeys(client, 'a')], [4, 0])
+    t.same([scans.most, await storedKeys(client, 'a')], [4, 0])
   },
   {},
 )
