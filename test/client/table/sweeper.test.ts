@@ -123,15 +123,22 @@ test(
     await createSessions(client, 'a', rows)
     // A batch begins with a scan. Those before the first prewrite are left out, because they may meet the inserts' locks.
     const scans = { sincePrewrite: -Infinity, most: 0 }
+    const reads = { now: 0, most: 0 }
     startSweeper(world, async name => {
       if (name === 'KvScan') scans.sincePrewrite++
-      if (name === 'KvGet') await world.cluster.pause(50)
+      if (name === 'KvGet') {
+        reads.most = Math.max(reads.most, ++reads.now)
+        await world.cluster.pause(50)
+        reads.now--
+      }
       if (name !== 'KvPrewrite') return
       scans.most = Math.max(scans.most, scans.sincePrewrite)
       scans.sincePrewrite = 0
     })
     await world.cluster.pause(sweptWithinMs)
     t.same([scans.most, await storedKeys(client, 'a')], [4, 0])
+    // The three full batches. The last one is short, and may end before their reads coincide.
+    t.ok(reads.most >= 3, `${reads.most} reads at once`)
   },
   {},
 )
