@@ -366,7 +366,8 @@ export class Coordinator {
     const region = this.#port.tree.byId(operator.regionId)
     if (outcome === 'done') for (const { storeId } of steps.flatMap(votersOf)) failedTargets.succeeded(storeId)
     if (outcome === 'done' || source !== 'scheduler' || region === undefined) return
-    for (const { peerId, storeId } of steps.slice(at).flatMap(votersOf)) {
+    const targets = steps.slice(at).flatMap(step => (step.kind === 'addLearner' ? [step.peer] : votersOf(step)))
+    for (const { peerId, storeId } of targets) {
       const isUnreached =
         region.down.some(down => down.peerId === peerId) || (outcome === 'late' && region.pending.includes(peerId))
       // Moves that fail together count once. PD knows by itself when a store that is down returns.
@@ -374,7 +375,7 @@ export class Coordinator {
       if (isUnreached && counts)
         failedTargets.failed(
           storeId,
-          `a move to store ${storeId} failed, because its replica did not respond`,
+          `a move to store ${storeId} failed, because its replica did not keep up`,
           this.nowMs,
         )
     }

@@ -143,3 +143,22 @@ t.test('a store that responds to PD but not the leader gets no replicas for a ti
     t.equal(replicasText(storeId), 'replicas: it can receive more')
   }
 })
+
+t.test('a move that promotes nothing starts that wait too', async t => {
+  const cluster = new Cluster()
+  const { learner, group } = cluster
+  const place = { regionId: regionId(cluster.id), epoch: { confVer: 5, version: 1 } }
+  const steps = [
+    { kind: 'addLearner', ...place, peer: learner },
+    { kind: 'removePeer', ...place, peer: cluster.voters[2] },
+  ] as const
+  const { node, env } = group.leader!
+  node!.leadership!.operators.add(
+    { name: 'moveReplica', steps, by: 'balance-region' },
+    'scheduler',
+    env.clock.monotonicMs(),
+  )
+  cluster.beat({ pending: [learner], down: [{ peer: learner, downSeconds: 25 }] })
+  const { facts } = mustOk(group, 'Explain', { subject: 'store', name: String(learner.storeId) })
+  t.match(facts.join(), /replicas: a move to store \d+ failed/)
+})
