@@ -119,7 +119,8 @@ test(
 test(
   'the batches of a backlog overlap, so that a slow store does not hold the sweeper back',
   async (t, world, client) => {
-    const rows = range(0, 2_000).map(id => world.session(id, -hourMs))
+    // Batches grow from one row, so this leaves four full ones. A short batch may end before the reads coincide.
+    const rows = range(0, 2_400).map(id => world.session(id, -hourMs))
     await createSessions(client, 'a', rows)
     // A batch begins with a scan. Those before the first prewrite are left out, because they may meet the inserts' locks.
     const scans = { sincePrewrite: -Infinity, most: 0 }
@@ -137,8 +138,7 @@ test(
     })
     await world.cluster.pause(sweptWithinMs)
     t.same([scans.most, await storedKeys(client, 'a')], [4, 0])
-    // The three full batches. The last one is short, and may end before their reads coincide.
-    t.ok(reads.most >= 3, `${reads.most} reads at once`)
+    t.equal(reads.most, 4)
   },
   {},
 )
