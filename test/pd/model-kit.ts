@@ -73,7 +73,7 @@ export class Model extends PdModel {
       id: `r${at}`,
       role,
       count,
-      label_constraints: [{ key: 'zone', op: 'in', values }],
+      label_constraints: values.length === 0 ? [] : [{ key: 'zone', op: 'in', values }],
     }))
     this.pd.leadership.placement.change({ rules: JSON.stringify({ group_id: 'pd', rules: json }) }, result => {
       if (!result.ok) throw new Error(JSON.stringify(result.error))

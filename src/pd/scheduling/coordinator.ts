@@ -10,7 +10,7 @@ import type { ClusterState, CommandResult } from '../core/cluster-state.js'
 import type { PdCommand } from '../core/commands.js'
 import { MoveHistory } from '../core/operators/move-history.js'
 import { noteOf, OperatorHistory } from '../core/operators/operator-history.js'
-import { votersOf, type OperatorPlan } from '../core/operators/operator-steps.js'
+import { targetsOf, votersOf, type OperatorPlan } from '../core/operators/operator-steps.js'
 import type { EndListener, OperatorOutcome, PendingOperator } from '../core/operators/operators.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
@@ -366,8 +366,7 @@ export class Coordinator {
     const region = this.#port.tree.byId(operator.regionId)
     if (outcome === 'done') for (const { storeId } of steps.flatMap(votersOf)) failedTargets.succeeded(storeId)
     if (outcome === 'done' || source !== 'scheduler' || region === undefined) return
-    const targets = steps.slice(at).flatMap(step => (step.kind === 'addLearner' ? [step.peer] : votersOf(step)))
-    for (const { peerId, storeId } of targets) {
+    for (const { peerId, storeId } of steps.slice(at).flatMap(targetsOf)) {
       const isUnreached =
         region.down.some(down => down.peerId === peerId) || (outcome === 'late' && region.pending.includes(peerId))
       // Moves that fail together count once. PD knows by itself when a store that is down returns.

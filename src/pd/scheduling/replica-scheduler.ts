@@ -13,6 +13,7 @@ import {
   isSamePlan,
   planOf,
   replacePlan,
+  targetsOf,
   votersOf,
   waitsForLearner,
   type OperatorPlan,
@@ -266,9 +267,7 @@ export class ReplicaScheduler {
     const { steps, at, operator } = pending
     // The region's leader completes a joint change by itself.
     if (operator.kind === 'changePeers' && isBegun(operator, record)) return undefined
-    const targets = steps
-      .slice(at)
-      .flatMap(step => (step.kind === 'addLearner' || step.kind === 'transferLeader' ? [step.peer] : votersOf(step)))
+    const targets = steps.slice(at).flatMap(step => (step.kind === 'transferLeader' ? [step.peer] : targetsOf(step)))
     return targets.flatMap(peer => silenceOf(peer, record, views, this.#port.config) ?? [])[0]
   }
 

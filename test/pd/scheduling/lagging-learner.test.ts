@@ -162,3 +162,17 @@ t.test('a move that promotes nothing starts that wait too', async t => {
   const { facts } = mustOk(group, 'Explain', { subject: 'store', name: String(learner.storeId) })
   t.match(facts.join(), /replicas: a move to store \d+ failed/)
 })
+
+t.test('a move that times out starts that wait, although its learner is only behind and not down', async t => {
+  const cluster = new Cluster()
+  const { learner, group } = cluster
+  const { operators } = group.leader!.node!.leadership!
+  cluster.move(cluster.voters[2])
+  const beats = [beat({ id: cluster.id, confVer: 6, peers: [...cluster.voters, learner], pending: [learner] })]
+  for (let seconds = 0; seconds < 900 && operators.pendingOf(regionId(cluster.id))?.source === 'scheduler'; seconds++) {
+    mustOk(group, 'RegionHeartbeat', { beats })
+    cluster.run(1_000)
+  }
+  const { facts } = mustOk(group, 'Explain', { subject: 'store', name: String(learner.storeId) })
+  t.match(facts.join(), /replicas: a move to store \d+ failed/)
+})

@@ -261,3 +261,18 @@ t.test('a move within another node replaces nothing', async t => {
     /96 MiB must move, and the other stores have room for 8 MiB/,
   ])
 })
+
+t.test("a rule's learner that shares a node with a voter counts as placed", async t => {
+  const model = new Model(0)
+  const stores = ['a', 'b', 'c', 'b', 'd'].map(node => model.addStore({ [nodeLabel]: node }))
+  const [leaving, , , sibling, spare] = stores
+  model.fill(1, () => stores.slice(0, 3))
+  model.steer('pause', 'all')
+  addExtra(model, model.regions[0]!, sibling!, 'learner')
+  addExtra(model, model.regions[0]!, spare!, 'voter')
+  model.setRules(['voter', 3], ['learner', 1])
+  model.run(1_000)
+  model.steer('resume', 'all')
+  t.equal(model.regions[0]!.peers.length, 5)
+  t.same(model.explain('store', leaving!.storeId).obstacles, [])
+})

@@ -62,6 +62,10 @@ export function votersOf(step: Operator): readonly PeerRef[] {
   return step.kind === 'promoteLearner' ? [step.peer] : []
 }
 
+/** The peers that a step creates or promotes. */
+export const targetsOf = (step: Operator): readonly PeerRef[] =>
+  step.kind === 'addLearner' ? [step.peer] : votersOf(step)
+
 /** @param isLast  if false, an added learner must also have caught up, because the next step needs that */
 export function isDone(step: Operator, region: RegionRecord, isLast: boolean): boolean {
   if (step.kind === 'splitRegion') return region.version > step.epoch.version

@@ -1,8 +1,10 @@
+import type { PeerRef } from '../../../common/cluster/region.js'
 import type { RegionId } from '../../../common/ids.js'
 import { isMajority } from '../../../common/quorum.js'
 import { labelOf } from '../../../meta/labels.js'
 import { diskLabel } from '../../../meta/nodes.js'
 import { rulesOf } from '../placement.js'
+import type { RegionRecord } from '../regions/region-record.js'
 import { allows, constraintsText, isTogether } from '../rules/constraints.js'
 import type { KeyRules } from '../rules/layout.js'
 import { isVoting, ruleName, type PlacementRule } from '../rules/rule.js'
@@ -35,21 +37,10 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
     const region = round.cluster.tree.byId(id)
     if (region === undefined) continue
     const rules = ranges.getOrInsertComputed(layout.at(region.start), given => relaxed(given, round.views))
-    const peers = region.peers()
-    const voters = peers.filter(peer => peer.role !== 'learner')
-    const storesOf = (some: typeof peers): readonly StoreSums[] =>
-      some.flatMap(peer => round.stores.get(peer.storeId) ?? [])
-    const stays = (store: StoreSums): boolean => !leaving.includes(store)
-    const stores = storesOf(peers)
-    const staying = stores.filter(stays)
-    // A move that is under way has already placed the new replica.
-    const present = staying.filter(store => serving.has(store))
-    const placed = Math.min(present.length, new Set(present.map(voterPlaceOf)).size + rules.learners)
-    const missing = Math.max(0, rules.voters + rules.learners - placed)
-    replacedBytes += Math.max(0, stores.length - staying.length - missing) * region.approximateBytes
-    const holders = [...staying.map(store => store.view), ...storesOf(voters).filter(stays).map(voterPlaceOf)]
-    for (const place of new Set(missing > 0 ? holders : []))
-      shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
+    const { holders, replaced } = demandOf(round, region, rules, leaving, serving)
+    replacedBytes += replaced * region.approximateBytes
+    for (const place of holders) shared.set(place, (shared.get(place) ?? 0) + region.approximateBytes)
+    const voters = region.peers().filter(peer => peer.role !== 'learner')
     const responsive = voters.filter(peer => round.views.get(peer.storeId)?.standing.isResponsive === true).length
     const reason = isMajority(responsive, voters.length)
       ? leaderlessRefusal(round, region)
@@ -66,6 +57,37 @@ export function* removalObstacles(round: Round, leaving: readonly StoreSums[]): 
   ]
   const all = [...(lacks.length > 0 ? lacks : lackOfSpace(round, leaving, others, shared, replacedBytes)), ...stuck]
   return all.length <= namedMax ? all : [...all.slice(0, namedMax), `and ${all.length - namedMax} more`]
+}
+
+interface RegionDemand {
+  /** The stores and nodes that cannot receive the region's missing replicas, because they hold one already. */
+  readonly holders: ReadonlySet<object>
+  /** The number of leaving replicas that need no new place, because a move under way has created their replacements. */
+  readonly replaced: number
+}
+
+function demandOf(
+  round: Round,
+  region: RegionRecord,
+  rules: KeyRules,
+  leaving: readonly StoreSums[],
+  serving: ReadonlySet<StoreSums>,
+): RegionDemand {
+  const storesOf = (peers: readonly PeerRef[]): readonly StoreSums[] =>
+    peers.flatMap(peer => round.stores.get(peer.storeId) ?? [])
+  const stays = (store: StoreSums): boolean => !leaving.includes(store)
+  const peers = region.peers()
+  const stores = storesOf(peers)
+  const staying = stores.filter(stays)
+  const present = staying.filter(store => serving.has(store))
+  // A learner may share a node with a voter.
+  const placed = Math.min(present.length, new Set(present.map(voterPlaceOf)).size + rules.learners)
+  const missing = Math.max(0, rules.voters + rules.learners - placed)
+  const voters = storesOf(peers.filter(peer => peer.role !== 'learner')).filter(stays)
+  return {
+    holders: new Set(missing > 0 ? [...staying.map(store => store.view), ...voters.map(voterPlaceOf)] : []),
+    replaced: Math.max(0, stores.length - staying.length - missing),
+  }
 }
 
 function* regionsOn(
