@@ -89,7 +89,7 @@ export default tseslint.config(
     files: ['src/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts'],
     ignores: ['src/wire/generated/**'],
     plugins: { '@typescript-eslint': tseslint.plugin },
-    languageOptions: { parser: tseslint.parser, parserOptions: { project: './tsconfig.json' } },
+    languageOptions: { parser: tseslint.parser, parserOptions: { project: './test/tsconfig.json' } },
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
       ...plainRules,

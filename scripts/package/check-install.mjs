@@ -127,7 +127,7 @@ function checkClientPackage(folder, pd) {
   assert.ok(bytes < clientBytesMax, `karst-client takes ${bytes} bytes on disk; the limit is ${clientBytesMax}`)
   assert.deepEqual(readdirSync(join(folder, 'node_modules'), { recursive: true }).filter(path => /\.(node|gyp|cc)$/.test(String(path))), [])
   must(userShell(folder), process.execPath, 'connect.cjs', 'karst-client', pd)
-  checkTypes(folder, 'client-types.mts', 'client-calls.mts')
+  checkTypes(folder, 'client-types.mts', 'inferred-types.mts', 'client-calls.mts')
   const bundle = { absWorkingDir: folder, entryPoints: ['client-calls.mts'], bundle: true, target: 'node26', outfile: 'calls.cjs' }
   assert.deepEqual(buildSync({ ...bundle, platform: 'node', format: 'cjs' }).warnings, [])
   rmSync(join(folder, 'node_modules'), { recursive: true })

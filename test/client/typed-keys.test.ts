@@ -1,8 +1,6 @@
 /** Typed keys: elements in, bytes whose order is that of the elements, and elements back. */
 import assert from 'node:assert/strict'
 import t from 'tap'
-import type { RawClient } from '../../src/client/raw-client.js'
-import type { Transaction } from '../../src/client/txn/transaction.js'
 import {
   bigInteger,
   boolean,
@@ -106,19 +104,3 @@ t.test('an invalid key or element is rejected with a message', async t => {
     t.throws(() => seats.parse(whole.subarray(0, length)), { code: 'InvalidArgument' })
   t.equal(toHex(rawKeys('x', double).key(-0)), toHex(rawKeys('x', double).key(0)), 'zero is one key')
 })
-
-/** Never run: the compiler is the test (`npm run check -- types`). */
-export function mixed(raw: RawClient, txn: Transaction): void {
-  const ours = rawKeys('k', text).key('a')
-  const theirs = txnKeys('k', text).key('a')
-  void raw.get(ours)
-  txn.put(theirs, 'x')
-  // @ts-expect-error a key of transactions
-  void raw.get(theirs)
-  // @ts-expect-error a raw key
-  txn.put(ours, 'x')
-  // @ts-expect-error the first element is a text
-  rawKeys('k', text).key(1)
-  // @ts-expect-error only the first elements can be left open from behind
-  rawKeys('k', text, integer).range(1)
-}

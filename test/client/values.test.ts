@@ -1,4 +1,4 @@
-/** Typed values, commit timestamps and counters, in virtual time. The `@ts-expect-error` lines test the types. */
+/** Typed values, commit timestamps and counters, in virtual time. */
 import t from 'tap'
 import { z } from 'zod'
 import { fromUtf8, utf8 } from '../../src/common/encoding/bytes.js'

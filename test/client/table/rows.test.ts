@@ -202,7 +202,7 @@ void t.test('a definition may differ from the stored one only in nullable column
   t.throws(() => old.query(elsewhere.snapshot()), invalid(/opened in keyspace 0/))
 })
 
-void t.test('result types are inferred', async t => {
+void t.test('computed columns and groups have the values of their inferred types', async t => {
   const row = await items
     .query()
     .where(one => one.id.eq(1))
