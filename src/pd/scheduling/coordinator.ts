@@ -11,7 +11,7 @@ import type { PdCommand } from '../core/commands.js'
 import { MoveHistory } from '../core/operators/move-history.js'
 import { noteOf, OperatorHistory } from '../core/operators/operator-history.js'
 import { targetsOf, votersOf, type OperatorPlan } from '../core/operators/operator-steps.js'
-import type { EndListener, OperatorOutcome, PendingOperator } from '../core/operators/operators.js'
+import type { EndCause, EndListener, OperatorOutcome, PendingOperator } from '../core/operators/operators.js'
 import type { RegionRecord } from '../core/regions/region-record.js'
 import type { RegionTree } from '../core/regions/region-tree.js'
 import { Cooldowns } from '../core/schedule/cooldowns.js'
@@ -204,7 +204,6 @@ export class Coordinator {
     if (sinceMs < (this.#isBusy || this.scatterer.size > 0 ? busyMs : Math.max(idleMs, busyMs))) return
     this.#roundAtMs = nowMs
     cooldowns.expire(nowMs)
-    this.cluster.conditions.failedTargets.expire(nowMs)
     this.#evaluateSlowStores()
     this.#endPauses()
     this.nodeKeeper.onTick()
@@ -348,7 +347,7 @@ export class Coordinator {
     const { operator, source, by } = ended
     this.history.add(noteOf(ended, outcome, detail), nowMs)
     if (by === scatterName) this.scatterer.onEnd(operator.regionId, outcome, nowMs)
-    this.#trackTargets(ended, outcome)
+    this.#trackTargets(ended, outcome, cause)
     if (source !== 'scheduler' || outcome === 'done') return
     // Start the region's cooldown, so that other regions are tried first.
     cooldowns.changed(operator.regionId, 'failure', nowMs)
@@ -360,15 +359,18 @@ export class Coordinator {
   }
 
   /** Without a back-off, a broken link between two stores would make balancing copy regions and move their leaders in vain for ever. */
-  #trackTargets({ operator, steps, at, source }: PendingOperator, outcome: OperatorOutcome): void {
+  #trackTargets({ operator, steps, at, source }: PendingOperator, outcome: OperatorOutcome, cause?: EndCause): void {
     const { conditions } = this.cluster
     const { failedTargets } = conditions
     const region = this.#port.tree.byId(operator.regionId)
-    if (outcome === 'done') for (const { storeId } of steps.flatMap(votersOf)) failedTargets.succeeded(storeId)
+    // A plan that only adds a learner is done before that learner has caught up.
+    const reached = outcome === 'done' ? steps.flatMap(steps.length > 1 ? targetsOf : votersOf) : []
+    for (const { storeId } of reached) failedTargets.succeeded(storeId)
     if (outcome === 'done' || source !== 'scheduler' || region === undefined) return
+    const hasWaited = outcome === 'late' || cause === 'stuck'
     for (const { peerId, storeId } of steps.slice(at).flatMap(targetsOf)) {
       const isUnreached =
-        region.down.some(down => down.peerId === peerId) || (outcome === 'late' && region.pending.includes(peerId))
+        region.down.some(down => down.peerId === peerId) || (hasWaited && region.pending.includes(peerId))
       // Moves that fail together count once. PD knows by itself when a store that is down returns.
       const counts = !failedTargets.isPaused(storeId, this.nowMs) && conditions.of(storeId).absence === undefined
       if (isUnreached && counts)

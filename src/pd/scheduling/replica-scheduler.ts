@@ -253,7 +253,7 @@ export class ReplicaScheduler {
         ? this.#obsolescence(pending, record, views.value)
         : this.#danger(pending, record, views.value))
     if (reason === undefined) return
-    this.operators.cancel(record.regionId, reason)
+    this.operators.cancel(record.regionId, reason, this.#isStuck(record) ? 'stuck' : undefined)
     const level = pending.source === 'manual' ? 'warn' : 'info'
     this.#port.env.log(level, 'pd.operator-withdrawn', { region: record.regionId, kind: pending.operator.kind, reason })
   }
@@ -323,17 +323,15 @@ export class ReplicaScheduler {
     // Do not cancel because a caught-up learner lags briefly, which is common in a hot region. The leader waits for the learner. A new
     // leader also reports a distant learner as lagging, so a move that replaces the leader would be cancelled every time.
     const isLagging = record.down.length === 0 && waitsForLearner(operator, record)
-    const refusal =
-      isLagging || isBegun(operator, record)
-        ? this.#stuckText(record)
-        : operatorRefusal(operator, record, views, this.#port.config, this.#port.idBound(), isForced)
+    // A stuck learner holds a slot. The checker removes it afterwards.
+    if (isLagging || isBegun(operator, record))
+      return this.#isStuck(record) ? 'the new replica makes no progress' : undefined
+    const refusal = operatorRefusal(operator, record, views, this.#port.config, this.#port.idBound(), isForced)
     return refusal && ('reason' in refusal ? refusal.reason : refusal.kind)
   }
 
-  /** Fails an operator whose learner is stuck and holds a slot. The checker removes the learner afterwards. */
-  #stuckText({ regionId }: RegionRecord): ServerError | undefined {
-    const isStuck = this.learners.stuckMs(regionId, this.#nowMs) >= this.#port.config.learnerTimeoutMs
-    return isStuck ? { kind: 'InvalidArgument', reason: 'the new replica makes no progress' } : undefined
+  #isStuck({ regionId }: RegionRecord): boolean {
+    return this.learners.stuckMs(regionId, this.#nowMs) >= this.#port.config.learnerTimeoutMs
   }
 
   /** The leader's store is too old to know the operator. Another store may lead at the next attempt. */

@@ -50,14 +50,41 @@ class Cluster {
     return mustOk(this.group, 'RegionHeartbeat', { beats }).operators
   }
 
-  /** Starts a move of balance-region, and takes it to its joint change. */
-  move(old: PeerRef): void {
+  /** Starts a move of balance-region, and takes it to its joint change unless `first` says that the learner lags. */
+  move(old: PeerRef, first: Beat = {}): void {
     const place = { regionId: regionId(this.id), epoch: { confVer: 5, version: 1 } }
     const voter: PeerRef = { ...this.learner, role: 'voter' }
     const plan = replacePlan({ kind: 'changePeers', ...place, peers: [voter, { ...old, role: 'learner' }] }, [voter])
     const { node, env } = this.group.leader!
     node!.leadership!.operators.add({ ...plan, by: 'balance-region' }, 'scheduler', env.clock.monotonicMs())
-    this.beat({})
+    this.beat(first)
+  }
+
+  /** Starts a move that promotes nothing. */
+  moveLearner(source: 'scheduler' | 'manual'): void {
+    const place = { regionId: regionId(this.id), epoch: { confVer: 5, version: 1 } }
+    const steps = [
+      { kind: 'addLearner', ...place, peer: this.learner },
+      { kind: 'removePeer', ...place, peer: this.voters[2] },
+    ] as const
+    const { node, env } = this.group.leader!
+    node!.leadership!.operators.add({ name: 'moveReplica', steps }, source, env.clock.monotonicMs())
+  }
+
+  /** The learner responds but does not advance, until the move has ended. */
+  stall(): void {
+    const { operators } = this.group.leader!.node!.leadership!
+    const beats = [beat({ id: this.id, confVer: 6, peers: [...this.voters, this.learner], pending: [this.learner] })]
+    for (let seconds = 0; seconds < 900; seconds++) {
+      mustOk(this.group, 'RegionHeartbeat', { beats })
+      if (operators.pendingOf(regionId(this.id))?.source !== 'scheduler') return
+      this.run(1_000)
+    }
+  }
+
+  replicasText(store: number): string | undefined {
+    const { facts } = mustOk(this.group, 'Explain', { subject: 'store', name: String(store) })
+    return facts.find(fact => fact.startsWith('replicas:'))
   }
 
   /** The learner advances but stays behind. @returns the seconds until PD sends another step than the joint change */
@@ -126,53 +153,65 @@ t.test('a manual joint change with an existing learner survives its own leader t
 
 t.test('a store that responds to PD but not the leader gets no replicas for a time, which doubles', async t => {
   const cluster = new Cluster()
-  const replicasText = (store: number): string | undefined =>
-    mustOk(cluster.group, 'Explain', { subject: 'store', name: String(store) }).facts.find(fact =>
-      fact.startsWith('replicas:'),
-    )
   const { storeId } = cluster.learner
   for (const seconds of [10, 20, 40]) {
     cluster.move(cluster.voters[2])
     cluster.beat({ pending: [cluster.learner], down: [{ peer: cluster.learner, downSeconds: 25 }] })
-    t.match(replicasText(storeId), new RegExp(`a move to store ${storeId} failed.*next attempt in ${seconds} s`))
-    t.equal(replicasText(cluster.stores[4]!), 'replicas: it can receive more')
+    t.match(
+      cluster.replicasText(storeId),
+      new RegExp(`a move to store ${storeId} failed.*next attempt in ${seconds} s`),
+    )
+    t.equal(cluster.replicasText(cluster.stores[4]!), 'replicas: it can receive more')
     for (let passed = 0; passed < seconds; passed += 5) {
       cluster.run(5_000)
       cluster.beat({})
     }
-    t.equal(replicasText(storeId), 'replicas: it can receive more')
+    t.equal(cluster.replicasText(storeId), 'replicas: it can receive more')
   }
 })
 
 t.test('a move that promotes nothing starts that wait too', async t => {
   const cluster = new Cluster()
-  const { learner, group } = cluster
-  const place = { regionId: regionId(cluster.id), epoch: { confVer: 5, version: 1 } }
-  const steps = [
-    { kind: 'addLearner', ...place, peer: learner },
-    { kind: 'removePeer', ...place, peer: cluster.voters[2] },
-  ] as const
-  const { node, env } = group.leader!
-  node!.leadership!.operators.add(
-    { name: 'moveReplica', steps, by: 'balance-region' },
-    'scheduler',
-    env.clock.monotonicMs(),
-  )
+  const { learner } = cluster
+  cluster.moveLearner('scheduler')
   cluster.beat({ pending: [learner], down: [{ peer: learner, downSeconds: 25 }] })
-  const { facts } = mustOk(group, 'Explain', { subject: 'store', name: String(learner.storeId) })
-  t.match(facts.join(), /replicas: a move to store \d+ failed/)
+  t.match(cluster.replicasText(learner.storeId), /replicas: a move to store \d+ failed/)
 })
 
-t.test('a move that times out starts that wait, although its learner is only behind and not down', async t => {
+for (const [end, hasCaughtUp] of [
+  ['times out before its joint change', true],
+  ['is cancelled because its first snapshot never completes', false],
+] as const)
+  t.test(`a move that ${end} starts that wait, which doubles`, async t => {
+    const cluster = new Cluster()
+    const { storeId } = cluster.learner
+    for (const seconds of [10, 20]) {
+      cluster.move(cluster.voters[2], hasCaughtUp ? {} : { pending: [cluster.learner] })
+      cluster.stall()
+      t.match(
+        cluster.replicasText(storeId),
+        new RegExp(`a move to store ${storeId} failed.*next attempt in ${seconds} s`),
+      )
+      for (let passed = 0; passed < seconds + 30; passed += 5) {
+        cluster.run(5_000)
+        cluster.beat({})
+      }
+    }
+  })
+
+t.test("an operator that is not a scheduler's starts no wait, and one that succeeds ends it", async t => {
   const cluster = new Cluster()
-  const { learner, group } = cluster
-  const { operators } = group.leader!.node!.leadership!
-  cluster.move(cluster.voters[2])
-  const beats = [beat({ id: cluster.id, confVer: 6, peers: [...cluster.voters, learner], pending: [learner] })]
-  for (let seconds = 0; seconds < 900 && operators.pendingOf(regionId(cluster.id))?.source === 'scheduler'; seconds++) {
-    mustOk(group, 'RegionHeartbeat', { beats })
-    cluster.run(1_000)
+  const { learner, voters } = cluster
+  const unreached = { pending: [learner], down: [{ peer: learner, downSeconds: 25 }] }
+  cluster.moveLearner('manual')
+  cluster.beat(unreached)
+  t.equal(cluster.replicasText(learner.storeId), 'replicas: it can receive more')
+  for (let moves = 0; moves < 2; moves++) {
+    cluster.moveLearner('scheduler')
+    cluster.beat(unreached)
   }
-  const { facts } = mustOk(group, 'Explain', { subject: 'store', name: String(learner.storeId) })
-  t.match(facts.join(), /replicas: a move to store \d+ failed/)
+  t.match(cluster.replicasText(learner.storeId), /keep up; next attempt in 10 s/, 'moves that fail together count once')
+  cluster.moveLearner('manual')
+  cluster.beat({ confVer: 7, peers: [voters[0], voters[1], learner] })
+  t.equal(cluster.replicasText(learner.storeId), 'replicas: it can receive more')
 })

@@ -276,3 +276,36 @@ t.test("a rule's learner that shares a node with a voter counts as placed", asyn
   t.equal(model.regions[0]!.peers.length, 5)
   t.same(model.explain('store', leaving!.storeId).obstacles, [])
 })
+
+t.test("a store that holds a rule's learner can leave a cluster of three nodes", async t => {
+  const model = new Model(0)
+  const stores = ['a', 'b', 'c', 'a', 'b', 'c'].map(node => model.addStore({ [nodeLabel]: node }))
+  const leaving = stores[4]!
+  model.fill(1, () => stores.slice(0, 3))
+  model.steer('pause', 'all')
+  addExtra(model, model.regions[0]!, leaving, 'learner')
+  model.setRules(['voter', 3], ['learner', 1])
+  model.run(1_000)
+  model.steer('resume', 'all')
+  t.equal(leaving.regions, 1)
+  t.same(model.explain('store', leaving.storeId).obstacles, [])
+  model.remove(leaving)
+  model.until('it is removed', () => model.status(leaving).state === 'removed', 10 * minute)
+  t.same(model.regions[0]!.peers.map(peer => peer.role).sort(), ['learner', 'voter', 'voter', 'voter'])
+})
+
+t.test("a move within another node does not count as a rule's learner that must be elsewhere", async t => {
+  const model = new Model(0)
+  const add = (node: string, zone: string, bytes?: number): ModelStore =>
+    model.addStore({ [nodeLabel]: node, zone }, bytes)
+  const [leaving, second, third, sibling] = ['a', 'b', 'c', 'b'].map(node => add(node, 'near'))
+  const far = add('d', 'far', 200 * mib)
+  add('e', 'near', 10 * mib)
+  model.fill(1, () => [leaving!, second!, third!])
+  model.steer('pause', 'all')
+  for (const store of [far, sibling!]) addExtra(model, model.regions[0]!, store, 'learner')
+  model.setRules(['voter', 3, 'near'], ['learner', 1, 'far'])
+  model.run(1_000)
+  model.steer('resume', 'all')
+  t.match(model.explain('store', leaving!.storeId).obstacles, [/96 MiB must move/])
+})

@@ -32,8 +32,8 @@ export interface PendingOperator extends OperatorPlan {
 /** done: executed. void: the region changed in another way. late: timed out. */
 export type OperatorEnd = 'done' | 'void' | 'late'
 export type OperatorOutcome = OperatorEnd | 'made' | 'replaced' | 'refused'
-/** `notTaken`: the target of a leader transfer did not become the leader in time. */
-type EndCause = 'notTaken'
+/** `notTaken`: the target of a leader transfer did not become the leader in time. `stuck`: a learner made no progress for too long. */
+export type EndCause = 'notTaken' | 'stuck'
 /** @param detail  why it was refused, if known */
 export type EndListener = (ended: PendingOperator, outcome: OperatorOutcome, detail: string, cause?: EndCause) => void
 

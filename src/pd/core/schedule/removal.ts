@@ -80,12 +80,19 @@ function demandOf(
   const stores = storesOf(peers)
   const staying = stores.filter(stays)
   const present = staying.filter(store => serving.has(store))
-  // A learner may share a node with a voter.
-  const placed = Math.min(present.length, new Set(present.map(voterPlaceOf)).size + rules.learners)
-  const missing = Math.max(0, rules.voters + rules.learners - placed)
+  // A rule's learner may share a node with a voter. Any other second replica on a node is only moving within it.
+  const places = [...Map.groupBy(present, voterPlaceOf).values()]
+  const takesLearner = ({ view }: StoreSums): boolean =>
+    rules.rules.some(rule => !isVoting(rule) && allows(rule, view.meta.labels))
+  const sharing = places.reduce(
+    (sum, stores) => sum + Math.min(stores.length - 1, stores.filter(takesLearner).length),
+    0,
+  )
+  const missing = Math.max(0, rules.voters + rules.learners - places.length - Math.min(sharing, rules.learners))
   const voters = storesOf(peers.filter(peer => peer.role !== 'learner')).filter(stays)
+  const closedNodes = voters.length < rules.voters ? voters.map(voterPlaceOf) : []
   return {
-    holders: new Set(missing > 0 ? [...staying.map(store => store.view), ...voters.map(voterPlaceOf)] : []),
+    holders: new Set(missing > 0 ? [...staying.map(store => store.view), ...closedNodes] : []),
     replaced: Math.max(0, stores.length - staying.length - missing),
   }
 }

@@ -48,7 +48,10 @@ const unknownStore: StoreVerdict = {
 export class StoreConditions {
   readonly slow: SlowStores
   readonly refusals = new TransferRefusals()
-  /** The stores that schedulers send no replicas to for now, because a region's leader could not reach them. */
+  /**
+   * The stores that schedulers send no replicas to for now, because a region's leader could not reach them.
+   * Failures do not expire, because a retry may take longer to fail than the longest wait.
+   */
   readonly failedTargets = new Backoffs<StoreId>(targetWaitMs.min, targetWaitMs.max)
   readonly #port: ConditionsPort
   readonly #doubts = new Map<StoreId, string>()
@@ -168,5 +171,6 @@ export class StoreConditions {
     this.#doubts.delete(store)
     this.slow.forget(store)
     this.refusals.forget(store)
+    this.failedTargets.succeeded(store)
   }
 }
