@@ -63,7 +63,7 @@ const madeFrom = join(root, 'dist/.karst-sources')
 
 /** Transpiles the files that have changed since the last build. Each is transpiled alone, so no other file affects its output. */
 async function transpile(paths) {
-  const tools = hashOf(['scripts/build.mjs', ...['tsconfig.json'].filter(path => existsSync(join(root, path)))], version)
+  const tools = hashOf(['scripts/build.mjs', ...['tsconfig.json', 'test/tsconfig.json'].filter(path => existsSync(join(root, path)))], version)
   const hashes = paths.map(path => hashOf([path], tools))
   const lineOf = at => `${hashes[at]} ${statSync(outputOf(paths[at]), { throwIfNoEntry: false })?.mtimeMs}`
   const known = new Set(existsSync(madeFrom) ? readFileSync(madeFrom, 'utf8').split('\n') : [])

@@ -7,6 +7,7 @@ import { S3Client } from '@aws-sdk/client-s3'
 import t from 'tap'
 import { openBackend } from '../../src/gateway/backup/locations.js'
 import type { S3, StorageBackend } from '../../src/kvproto/generated/backup.js'
+import { definitions } from '../../src/kvproto/generated/definitions.js'
 import { codecOf, type Sent } from '../../src/kvproto/proto-codec.js'
 import { storeStorages } from '../../src/backup/external/store-storages.js'
 import { isolateProcess } from '../backup/s3-server.js'
@@ -104,6 +105,7 @@ await t.test('each field of an S3 location is honoured or refused, and may be om
     roleArn: {},
     profile: {},
   }
+  t.same(Object.keys(whenOmitted).sort(), Object.keys(definitions.nested.backup.nested.S3.fields).sort())
   for (const [field, change] of Object.entries(whenOmitted)) {
     const outcome = await resolved({ s3: { ...full, [field]: undefined } })
     if ('invalid' in change) t.match(outcome, change, field)

@@ -40,6 +40,10 @@ t.test('every RPC has the frame kind of its row', async t => {
   for (const name of names) t.equal(rpcCodecs[name].kind, rowOf(name).kind, name)
 })
 
+t.test('every RPC has samples', async t => {
+  for (const samples of [requests, responses]) t.same(Object.keys(samples).sort(), Object.keys(rpcCodecs).sort())
+})
+
 t.test('every request round-trips', async t => {
   for (const name of names) {
     for (const request of requests[name]) {

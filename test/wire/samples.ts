@@ -1,4 +1,4 @@
-/** One or more requests and responses of every RPC, with every optional field both ways. Typed: it cannot drift. */
+/** One or more requests and responses of every RPC, with every optional field both ways. */
 import { PackedRows } from '../../src/common/encoding/rows.js'
 import { PackedKeys } from '../../src/common/encoding/packed-keys.js'
 import { emptyBytes, utf8 } from '../../src/common/encoding/bytes.js'

@@ -18,7 +18,7 @@ import {
 } from './schema.js'
 import { decodeTable, newTable, readTable, writeTable, type StoredIndex, type StoredTable } from './stored-table.js'
 import { takeNewId } from './table-ids.js'
-import { bytesOf, describe, isColumnType, isRecord } from './values.js'
+import { bytesOf, describe, columnTypes, isColumnType, isRecord } from './values.js'
 
 export type DeclaredIndex = readonly [name: string, columns: readonly string[], isUnique: boolean]
 export interface Declared extends Pick<StoredTable, 'columns' | 'primaryKey' | 'isAlterable' | 'expiresAt'> {
@@ -68,7 +68,7 @@ export function checkDefinition(definition: TableDefinition, warnings?: Warnings
     checkName(column, 'a column')
     if (typeof spec !== 'string' || !isColumnType(spec.replace(/\?$/, ''))) {
       throw new InvalidArgumentError(
-        `column ${column} has type ${describe(spec)}: use integer, bigint, double, text, bytes, boolean, timestamp or json`,
+        `column ${column} has type ${describe(spec)}: use ${columnTypes.slice(0, -1).join(', ')} or ${columnTypes.at(-1)}`,
       )
     }
   }

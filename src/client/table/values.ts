@@ -42,6 +42,7 @@ const expected: Readonly<Record<ColumnType, string>> = {
   timestamp: 'a valid Date',
   json: 'JSON data other than null',
 }
+export const columnTypes = Object.keys(expected) as readonly ColumnType[]
 export const isColumnType = (name: string): name is ColumnType => Object.hasOwn(expected, name)
 export const isString = (type: ColumnType): boolean => type === 'text' || type === 'bytes' || type === 'json'
 

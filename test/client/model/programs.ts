@@ -1,7 +1,10 @@
 /** Generates programs over the public client API. A program is plain data, so fast-check can shrink and print it. */
+import assert from 'node:assert/strict'
 import type { Arbitrary } from 'fast-check'
-import type { ClientOptions } from '../../../src/client/client.js'
+import { clientFields, type ClientOptions } from '../../../src/client/client.js'
 import type { ExplainOption } from '../../../src/client/explain.js'
+import { lockFields, transactFields } from '../../../src/client/txn/txn-options.js'
+import { watchFields } from '../../../src/client/txn/watch.js'
 import type {
   CasOptions,
   LargeTxnOptions,
@@ -30,8 +33,18 @@ const weighted = <const A extends readonly (readonly [number, Arbitrary<unknown>
 const list = <T>(item: Arbitrary<T>, minLength: number, maxLength: number): Arbitrary<T[]> =>
   fc.array(item, { minLength, maxLength, size: 'max' })
 
-/** Needs a generator for every option of T, so a new option does not compile until it is drawn here. */
-function optionsOf<T>(fields: { [K in keyof T]-?: Arbitrary<T[K] | undefined> }): Arbitrary<T> {
+/** @param all  the client's own list of these options, with `false` for those that are not drawn. A new option must be drawn or named there */
+function optionsOf<T>(
+  fields: { [K in keyof T]-?: Arbitrary<T[K] | undefined> },
+  all?: Record<string, boolean>,
+): Arbitrary<T> {
+  if (all !== undefined)
+    assert.deepEqual(
+      Object.keys(fields).sort(),
+      Object.keys(all)
+        .filter(name => all[name])
+        .sort(),
+    )
   return fc
     .record(fields as Record<string, Arbitrary<unknown>>)
     .map(drawn => Object.fromEntries(Object.entries(drawn).filter(([, value]) => value !== undefined)) as T)
@@ -77,7 +90,10 @@ const read = weighted(
 )
 export type ReadOp = Drawn<typeof read>
 
-const lockOptions = optionsOf<Own<LockOptions>>({ waitMs: rarely(pick(0, 50), 2) })
+const lockOptions = optionsOf<Own<LockOptions>>(
+  { waitMs: rarely(pick(0, 50), 2) },
+  { ...lockFields, signal: false, timeoutMs: false },
+)
 const lock = weighted(
   [3, fc.record({ op: pick('getForUpdate'), key, options: lockOptions })],
   [1, fc.record({ op: pick('add'), key, options: lockOptions })],
@@ -120,17 +136,20 @@ const lifetime = {
   idleMs: rarely(pick(1_000), 2),
   timeoutMs: rarely(pick(300), 4),
 }
-const txnOptions = optionsOf<Omit<TransactOptions, 'signal' | 'onRetry' | 'fence'>>({
-  ...lifetime,
-  readFrom,
-  pessimistic: rarely(pick(true), 2),
-  isolation: rarely(pick('snapshot', 'committed'), 4),
-  asyncCommit: rarely(pick(false), 4),
-  onePc: rarely(pick(false), 4),
-  causal: rarely(pick(true), 6),
-  priority: rarely(pick('low', 'normal', 'high'), 4),
-  withinMs: rarely(pick(1_000, 5_000), 4),
-})
+const txnOptions = optionsOf<Omit<TransactOptions, 'signal' | 'onRetry' | 'fence'>>(
+  {
+    ...lifetime,
+    readFrom,
+    pessimistic: rarely(pick(true), 2),
+    isolation: rarely(pick('snapshot', 'committed'), 4),
+    asyncCommit: rarely(pick(false), 4),
+    onePc: rarely(pick(false), 4),
+    causal: rarely(pick(true), 6),
+    priority: rarely(pick('low', 'normal', 'high'), 4),
+    withinMs: rarely(pick(1_000, 5_000), 4),
+  },
+  { ...transactFields, signal: false, onRetry: false, fence: false },
+)
 const largeOptions = optionsOf<Omit<LargeTxnOptions, 'signal' | 'fence'>>({
   ...lifetime,
   flushBytes: pick(undefined, 1, 150),
@@ -205,8 +224,8 @@ export interface WatchStep {
   readonly meanwhile: readonly Interlude[]
   readonly exit: 'return' | 'return at once' | 'abort' | 'close'
 }
-/** Fails to compile when `watch` gets an option that WatchStep does not cover. */
-export const watchOptions: Record<keyof WatchOptions, keyof WatchStep> = {
+/** The field of WatchStep that covers each option of `watch`. */
+const watchOptions: Record<keyof WatchOptions, keyof WatchStep> = {
   key: 'range',
   prefix: 'range',
   start: 'range',
@@ -217,6 +236,7 @@ export const watchOptions: Record<keyof WatchOptions, keyof WatchStep> = {
   onProgress: 'commitsAgo',
   signal: 'exit',
 }
+assert.deepEqual(Object.keys(watchOptions).sort(), Object.keys(watchFields).sort())
 
 export type Step =
   | TxnStep
@@ -293,15 +313,18 @@ export interface Program {
 
 export const programs: Arbitrary<Program> = fc.record({
   gcLifeTimeMs: pick(0, 1_500),
-  client: optionsOf<ClientOptions>({
-    keyspace: rarely(pick(7), 3),
-    allowV1Keys: fc.constant(undefined),
-    timeoutMs: pick(400),
-    readFrom,
-    // `karst sim scenario serializable` has the model of the third level.
-    isolation: rarely(pick('snapshot'), 3),
-    labels: fc.constant({ zone: 'z1' }),
-  }),
+  client: optionsOf<ClientOptions>(
+    {
+      keyspace: rarely(pick(7), 3),
+      allowV1Keys: fc.constant(undefined),
+      timeoutMs: pick(400),
+      readFrom,
+      // `karst sim scenario serializable` has the model of the third level.
+      isolation: rarely(pick('snapshot'), 3),
+      labels: fc.constant({ zone: 'z1' }),
+    },
+    clientFields,
+  ),
   // About 64 steps. Several short lists vary less in total length than a long one, and shrink as well.
   steps: list(list(stepOf(fc.record({ op: pick('nested'), step: stepOf(undefined) })), 0, 16), 8, 8).map(lists =>
     lists.flat(),

@@ -3,7 +3,15 @@ import { KeyOrder } from '../../../src/client/table/keys.js'
 import type { Column, Schema } from '../../../src/client/table/schema.js'
 import { StoredRow } from '../../../src/client/table/stored-row.js'
 import { jsonOf, parseJson, textOf, valueOfJson, valueOfText } from '../../../src/client/table/text-forms.js'
-import { bytesOf, latin1Of, toCell, type Cell, type ColumnType, type Value } from '../../../src/client/table/values.js'
+import {
+  bytesOf,
+  columnTypes,
+  latin1Of,
+  toCell,
+  type Cell,
+  type ColumnType,
+  type Value,
+} from '../../../src/client/table/values.js'
 import { encodeBytes } from '../../../src/common/encoding/memcomparable.js'
 import { fc } from '../../fast-check.js'
 
@@ -19,6 +27,7 @@ const values: Readonly<Record<ColumnType, fc.Arbitrary<unknown>>> = {
 }
 
 void t.test('every value comes back from its text and from its JSON', async t => {
+  t.same(Object.keys(values), columnTypes)
   for (const [type, arbitrary] of Object.entries(values) as [ColumnType, fc.Arbitrary<NonNullable<Value>>][]) {
     const comesBack = (value: NonNullable<Value>): boolean =>
       [valueOfText(type, textOf(type, value)), valueOfJson(type, parseJson(JSON.stringify(jsonOf(type, value))))].every(
