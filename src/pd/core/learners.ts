@@ -2,11 +2,15 @@ import type { PeerId, RegionId, StoreId } from '../../common/ids.js'
 import type { PeerRef } from '../../common/cluster/region.js'
 import type { RegionRecord } from './regions/region-record.js'
 
-/** The learner that is being added to the region, preferring the one that is already tracked. */
-function joiningOf(region: RegionRecord, known: PeerId | undefined, staying: number): PeerRef | undefined {
+/**
+ * The learner that is being added to the region: one that lags, and if possible the one that is already tracked.
+ * @param known  the tracked learner's store. A learner that the checker requests has no peer id yet
+ */
+function joiningOf(region: RegionRecord, known: StoreId | undefined, staying: number): PeerRef | undefined {
   const learners = region.peers().filter(peer => peer.role === 'learner')
-  const behind = learners.length > staying ? learners : learners.filter(peer => region.pending.includes(peer.peerId))
-  return behind.find(peer => peer.peerId === known) ?? behind[0]
+  const behind = learners.filter(peer => region.pending.includes(peer.peerId))
+  const candidates = behind.length === 0 && learners.length > staying ? learners : behind
+  return candidates.find(peer => peer.storeId === known) ?? candidates[0]
 }
 
 interface Joining {
@@ -75,7 +79,7 @@ export class Learners {
   observe(region: RegionRecord, nowMs: number, staying = 0): void {
     const known = this.#joining.get(region.regionId)
     if (known === undefined && !region.hasLearner) return
-    const learner = joiningOf(region, known?.peerId, staying)
+    const learner = joiningOf(region, known?.storeId, staying)
     if (learner === undefined) {
       if (known?.isSeen === true) this.#end(region.regionId)
       return

@@ -3,7 +3,9 @@ import t from 'tap'
 import { emptyBytes } from '../../../src/common/encoding/bytes.js'
 import { regionId } from '../../../src/common/ids.js'
 import type { PeerRef } from '../../../src/common/cluster/region.js'
+import { Learners } from '../../../src/pd/core/learners.js'
 import { replacePlan } from '../../../src/pd/core/operators/operator-steps.js'
+import { RegionRecord } from '../../../src/pd/core/regions/region-record.js'
 import type { ReceivedOperator } from '../../../src/wire/messages.js'
 import { ownFeatures } from '../../../src/wire/features.js'
 import { Group, must, mustOk, World } from '../kit.js'
@@ -215,3 +217,17 @@ t.test("an operator that is not a scheduler's starts no wait, and one that succe
   cluster.beat({ confVer: 7, peers: [voters[0], voters[1], learner] })
   t.equal(cluster.replicasText(learner.storeId), 'replicas: it can receive more')
 })
+
+for (const known of ['not requested', 'requested without a peer id'] as const)
+  t.test(`a new learner that was ${known} is watched, and not the rule's learner before it`, async t => {
+    const [kept, added] = [peer(4, 4, 'learner'), peer(5, 5, 'learner')]
+    const peers = [peer(1, 1), peer(2, 2), peer(3, 3), kept, added]
+    const learners = new Learners()
+    if (known !== 'not requested') learners.requested(regionId(1), peer(0, 5, 'learner'), 0)
+    for (const nowMs of [0, 60_000])
+      learners.observe(RegionRecord.fromHeartbeat(beat({ id: 1, peers, pending: [added] })), nowMs, 1)
+    t.same(
+      [learners.stuckMs(regionId(1), 60_000), learners.on(kept.storeId), learners.on(added.storeId)],
+      [60_000, 0, 1],
+    )
+  })

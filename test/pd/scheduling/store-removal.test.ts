@@ -248,19 +248,20 @@ for (const role of ['learner', 'voter'] as const)
     t.same(model.explain('store', leaving.storeId).obstacles, [])
   })
 
-t.test('a move within another node replaces nothing', async t => {
-  const model = new Model(0)
-  const [leaving, second, third, sibling] = ['a', 'b', 'c', 'b'].map(node => model.addStore({ [nodeLabel]: node }))
-  model.addStore({ [nodeLabel]: 'd' }, 10 * mib)
-  model.fill(1, () => [leaving!, second!, third!])
-  model.steer('pause', 'all')
-  addExtra(model, model.regions[0]!, sibling!, 'learner')
-  model.run(1_000)
-  model.steer('resume', 'all')
-  t.match(model.explain('store', leaving!.storeId).obstacles, [
-    /96 MiB must move, and the other stores have room for 8 MiB/,
-  ])
-})
+for (const role of ['learner', 'voter'] as const)
+  t.test(`a move within another node replaces nothing, with its ${role}`, async t => {
+    const model = new Model(0)
+    const [leaving, second, third, sibling] = ['a', 'b', 'c', 'b'].map(node => model.addStore({ [nodeLabel]: node }))
+    model.addStore({ [nodeLabel]: 'd' }, 10 * mib)
+    model.fill(1, () => [leaving!, second!, third!])
+    model.steer('pause', 'all')
+    addExtra(model, model.regions[0]!, sibling!, role)
+    model.run(1_000)
+    model.steer('resume', 'all')
+    t.match(model.explain('store', leaving!.storeId).obstacles, [
+      /96 MiB must move, and the other stores have room for 8 MiB/,
+    ])
+  })
 
 t.test("a rule's learner that shares a node with a voter counts as placed", async t => {
   const model = new Model(0)
@@ -308,4 +309,31 @@ t.test("a move within another node does not count as a rule's learner that must 
   model.run(1_000)
   model.steer('resume', 'all')
   t.match(model.explain('store', leaving!.storeId).obstacles, [/96 MiB must move/])
+})
+
+t.test("the room for one region's learner does not hide the lack of room for another's voter", async t => {
+  const model = new Model(0)
+  const [leaving, b1, c1, b2] = ['a', 'b', 'c', 'b', 'c'].map(node => model.addStore({ [nodeLabel]: node }))
+  const small = model.addStore({ [nodeLabel]: 'a' }, 110 * mib)
+  model.fill(2, at => [at === 0 ? leaving! : small, b1!, c1!])
+  model.steer('pause', 'all')
+  for (const [at, store] of [b2!, leaving!].entries()) addExtra(model, model.regions[at]!, store, 'learner')
+  model.setRules(['voter', 3], ['learner', 1])
+  model.run(11_000)
+  model.steer('resume', 'all')
+  t.equal(leaving!.regions, 2)
+  t.match(model.explain('store', leaving!.storeId).obstacles, [/96 MiB must move/])
+})
+
+t.test('a learner finds no room on the stores that hold its region', async t => {
+  const model = new Model(0)
+  const stores = ['a', 'b', 'c', 'd'].map(node => model.addStore({ [nodeLabel]: node }))
+  model.addStore({ [nodeLabel]: 'e' }, 10 * mib)
+  model.fill(1, () => stores.slice(0, 3))
+  model.steer('pause', 'all')
+  addExtra(model, model.regions[0]!, stores[3]!, 'learner')
+  model.setRules(['voter', 3], ['learner', 1])
+  model.run(1_000)
+  model.steer('resume', 'all')
+  t.match(model.explain('store', stores[3]!.storeId).obstacles, [/96 MiB must move.*room for 8 MiB/])
 })

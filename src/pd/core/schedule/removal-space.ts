@@ -1,0 +1,102 @@
+/** Whether the other stores have the space for the replicas of the stores that leave. */
+import { labelOf } from '../../../meta/labels.js'
+import { diskLabel } from '../../../meta/nodes.js'
+import type { RegionRecord } from '../regions/region-record.js'
+import { allows } from '../rules/constraints.js'
+import type { KeyRules } from '../rules/layout.js'
+import { isVoting } from '../rules/rule.js'
+import type { Round } from './round.js'
+import type { StoreSums } from './store-sums.js'
+
+/** The unit that may hold one voter of a region: the store's node if that takes only one voter, otherwise the store. */
+export const voterPlaceOf = ({ view }: StoreSums): object => (view.node?.takesOneVoter === true ? view.node : view)
+
+/** The leaving replicas of one kind, which need a place that their region does not use yet. */
+class Demand {
+  /** The bytes of the leaving replicas that need no such place. */
+  #exemptBytes = 0
+  /** For each place, the bytes that it cannot receive, because it already holds their regions. */
+  readonly #heldBytes = new Map<object, number>()
+
+  constructor(readonly placeOf: (store: StoreSums) => object) {}
+
+  add(bytes: number, leavingCount: number, missingCount: number, holders: readonly StoreSums[]): void {
+    this.#exemptBytes += Math.max(0, leavingCount - missingCount) * bytes
+    for (const place of new Set(missingCount > 0 ? holders.map(this.placeOf) : []))
+      this.#heldBytes.set(place, (this.#heldBytes.get(place) ?? 0) + bytes)
+  }
+
+  /** The sizes stay whole numbers, because what the places can receive may add up to exactly `size`. */
+  fit(leavingBytes: number, freeBytes: ReadonlyMap<StoreSums, number>): { size: number; room: number } {
+    const size = Math.max(0, leavingBytes - this.#exemptBytes)
+    let room = 0
+    for (const [place, stores] of Map.groupBy(freeBytes, ([store]) => this.placeOf(store))) {
+      const free = stores.reduce((sum, [, bytes]) => sum + bytes, 0)
+      room += Math.min(free, Math.max(0, size - (this.#heldBytes.get(place) ?? 0)))
+    }
+    return { size, room }
+  }
+}
+
+/** Every replica needs a store of its own, and a voter also a node of its own. Regions that are not added count in full. */
+export class RemovalSpace {
+  readonly #voters = new Demand(voterPlaceOf)
+  readonly #replicas = new Demand(store => store)
+  readonly #serving: ReadonlySet<StoreSums>
+
+  constructor(
+    readonly round: Round,
+    readonly leaving: readonly StoreSums[],
+    others: readonly StoreSums[],
+  ) {
+    this.#serving = new Set(others)
+  }
+
+  /** A move that is under way may have placed the replacement of a leaving replica already. */
+  add(region: RegionRecord, { rules, voters, learners }: KeyRules): void {
+    const stores = region.peers().flatMap(peer => this.round.stores.get(peer.storeId) ?? [])
+    const leavingCount = stores.filter(store => this.leaving.includes(store)).length
+    const present = stores.filter(store => this.#serving.has(store))
+    const allowed = (some: readonly StoreSums[], asVoter: boolean): readonly StoreSums[] =>
+      some.filter(({ view }) => rules.some(rule => isVoting(rule) === asVoter && allows(rule, view.meta.labels)))
+    // A rule's learner may share a node with a voter. Any other second replica on a node is only moving within it.
+    const places = [...Map.groupBy(present, voterPlaceOf).values()]
+    const sharing = places.reduce((sum, some) => sum + Math.min(some.length - 1, allowed(some, false).length), 0)
+    const missing = voters + learners - places.length - Math.min(sharing, learners)
+    this.#replicas.add(region.approximateBytes, leavingCount, Math.max(0, missing), present)
+    const voting = allowed(present, true)
+    const missingVoters = Math.min(missing, voters - new Set(voting.map(voterPlaceOf)).size)
+    this.#voters.add(region.approximateBytes, leavingCount, Math.max(0, missingVoters), voting)
+  }
+
+  /** The obstacle, if space is one. */
+  lack(): readonly string[] {
+    const { tree, config, liveness } = this.round.cluster
+    const { leaving } = this
+    const diskOf = ({ view }: StoreSums): string => labelOf(view.meta.labels, diskLabel)
+    const sizeOn = (stores: readonly StoreSums[]): number =>
+      stores.reduce((sum, { storeId }) => sum + tree.byStore.bytesOn(storeId), 0)
+    // A well compressed region reports more than it takes on disk.
+    const usedBytes = leaving.reduce((sum, { storeId }) => sum + (liveness.statsOf(storeId)?.usedBytes ?? Infinity), 0)
+    const diskShare = usedBytes > 0 && usedBytes < sizeOn(leaving) ? usedBytes / sizeOn(leaving) : 1
+    const freeBytesOf = (store: StoreSums): number => {
+      const { space, standing } = store.view
+      if (standing.isShortOfSpace) return 0
+      const belowLine = space.availableBytes - (1 - config.lowSpaceRatio) * space.capacityBytes
+      // A move within one disk frees the space that it takes.
+      const freed = diskShare * sizeOn(leaving.filter(one => diskOf(one) !== '' && diskOf(one) === diskOf(store)))
+      // A store with few regions may exceed the low-space threshold.
+      return space.capacityBytes === 0
+        ? Infinity
+        : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
+    }
+    const freeBytes = new Map([...this.#serving].map(store => [store, freeBytesOf(store) / diskShare]))
+    const short = [this.#voters, this.#replicas]
+      .map(demand => demand.fit(sizeOn(leaving), freeBytes))
+      .find(({ size, room }) => size > room)
+    const mib = (count: number): string => `${Math.round((diskShare * count) / 2 ** 20)} MiB`
+    return short === undefined
+      ? []
+      : [`${mib(short.size)} must move, and the other stores have room for ${mib(short.room)}: add space`]
+  }
+}
