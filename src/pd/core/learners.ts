@@ -79,6 +79,7 @@ export class Learners {
   observe(region: RegionRecord, nowMs: number, staying = 0): void {
     const known = this.#joining.get(region.regionId)
     if (known === undefined && !region.hasLearner) return
+    if (known?.isSeen === false && !region.peers().some(peer => peer.storeId === known.storeId)) return
     const learner = joiningOf(region, known?.storeId, staying)
     if (learner === undefined) {
       if (known?.isSeen === true) this.#end(region.regionId)

@@ -240,7 +240,8 @@ function finishLearner(site: Site): ReplicaStep | undefined {
   const learner = joining ?? serving(site, false).find(view => isLearner(view) && view.isPending && view.isHealthy)
   if (learner === undefined) return undefined
   const { peer } = learner
-  if (stuckMs >= site.config.learnerTimeoutMs) {
+  // `stuckMs` may be that of another learner.
+  if (stuckMs >= site.config.learnerTimeoutMs && (learner.isPending || !learner.isHealthy)) {
     const reason = `the learner on store ${peer.storeId} made no progress for ${secondsText(stuckMs)}`
     return { kind: 'removePeer', peer, reason, isFailure: true }
   }

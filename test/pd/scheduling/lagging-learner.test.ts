@@ -231,3 +231,37 @@ for (const known of ['not requested', 'requested without a peer id'] as const)
       [60_000, 0, 1],
     )
   })
+
+t.test("a requested learner keeps its slot while a rule's learner lags", async t => {
+  const kept = peer(4, 4, 'learner')
+  const learners = new Learners()
+  learners.requested(regionId(1), peer(0, 5, 'learner'), 0)
+  learners.observe(RegionRecord.fromHeartbeat(beat({ id: 1, peers: [peer(1, 1), kept], pending: [kept] })), 0, 1)
+  t.equal(learners.newOn(regionId(1)), 5)
+})
+
+t.test("a learner that has caught up is not removed for another one's lack of progress", async t => {
+  const cluster = new Cluster()
+  const { learner, voters, id, stores } = cluster
+  const stalled = peer(id + 5, stores[4]!, 'learner')
+  const shape = { id, confVer: 7, peers: [voters[0], learner, stalled], pending: [stalled] }
+  const { group } = cluster
+  const steer = (action: 'pause' | 'resume'): unknown =>
+    mustOk(group, 'ChangeScheduling', {
+      action,
+      scheduler: 'all',
+      start: emptyBytes,
+      end: emptyBytes,
+      storeId: 0,
+      limit: 0,
+    })
+  steer('pause')
+  for (let seconds = 0; seconds < 660; seconds += 5) {
+    mustOk(group, 'RegionHeartbeat', { beats: [beat(shape)] })
+    cluster.run(5_000)
+  }
+  steer('resume')
+  t.match(mustOk(group, 'RegionHeartbeat', { beats: [beat(shape)] }).operators, [
+    { kind: 'promoteLearner', peer: { peerId: learner.peerId } },
+  ])
+})

@@ -1,4 +1,5 @@
 /** Whether the other stores have the space for the replicas of the stores that leave. */
+import type { PeerRef } from '../../../common/cluster/region.js'
 import { labelOf } from '../../../meta/labels.js'
 import { diskLabel } from '../../../meta/nodes.js'
 import type { RegionRecord } from '../regions/region-record.js'
@@ -54,7 +55,10 @@ export class RemovalSpace {
 
   /** A move that is under way may have placed the replacement of a leaving replica already. */
   add(region: RegionRecord, { rules, voters, learners }: KeyRules): void {
-    const stores = region.peers().flatMap(peer => this.round.stores.get(peer.storeId) ?? [])
+    const storesOf = (peers: readonly PeerRef[]): readonly StoreSums[] =>
+      peers.flatMap(peer => this.round.stores.get(peer.storeId) ?? [])
+    const peers = region.peers()
+    const stores = storesOf(peers)
     const leavingCount = stores.filter(store => this.leaving.includes(store)).length
     const present = stores.filter(store => this.#serving.has(store))
     const allowed = (some: readonly StoreSums[], asVoter: boolean): readonly StoreSums[] =>
@@ -64,9 +68,22 @@ export class RemovalSpace {
     const sharing = places.reduce((sum, some) => sum + Math.min(some.length - 1, allowed(some, false).length), 0)
     const missing = voters + learners - places.length - Math.min(sharing, learners)
     this.#replicas.add(region.approximateBytes, leavingCount, Math.max(0, missing), present)
-    const voting = allowed(present, true)
-    const missingVoters = Math.min(missing, voters - new Set(voting.map(voterPlaceOf)).size)
-    this.#voters.add(region.approximateBytes, leavingCount, Math.max(0, missingVoters), voting)
+
+    const voterStores = storesOf(peers.filter(peer => peer.role !== 'learner'))
+    const staying = voterStores.filter(store => !this.leaving.includes(store))
+    // A learner that no rule keeps is about to be promoted.
+    const ofLearnerRules = allowed(present, false)
+    const ready = allowed(present, true).filter(store => staying.includes(store) || !ofLearnerRules.includes(store))
+    const countPlaces = (some: readonly StoreSums[]): number => new Set(some.map(voterPlaceOf)).size
+    const missingVoters = Math.min(missing, voterStores.length - staying.length, voters - countPlaces(ready))
+    // A voter that is down or misplaced keeps its node too, unless it is the only one that still lacks a replacement.
+    const kept = [...ready, ...staying]
+    this.#voters.add(
+      region.approximateBytes,
+      leavingCount,
+      Math.max(0, missingVoters),
+      countPlaces(kept) < voters ? kept : ready,
+    )
   }
 
   /** The obstacle, if space is one. */
