@@ -2,6 +2,7 @@ import QuickLRU from 'quick-lru'
 import { reportException } from '../common/containment.js'
 import type { Env } from '../common/env.js'
 import { isUnreadable, StorageError } from '../common/errors.js'
+import { backoffMs } from '../common/flow/backoffs.js'
 import type { LogIndex, RegionId, StoreId } from '../common/ids.js'
 import { err, ok } from '../common/result.js'
 import type { CheckPoint, Pin, StoreChecks } from '../store/api.js'
@@ -25,7 +26,8 @@ const keptMax = 64
 const checkMsMax = 600_000
 /** How long a replica may take to reach the check's entry. */
 const lagMsMax = 3_000
-const pollMs = 20
+/** The wait for a digest starts short, because `karst ctl region check` goes through many small regions one by one. */
+const pollMs = { min: 1, max: 20 }
 /** After a digest, a store starts no automatic check for this multiple of the time that it took, up to a limit. */
 const restFactor = 9
 const restMsMax = restFactor * checkMsMax
@@ -163,7 +165,7 @@ export class RegionChecks {
   async #await(store: StoreId, request: Requests['GetDigest'], deadlineMs: number): Promise<Digest> {
     const { env, storeId } = this.#place
     const lateMs = env.clock.monotonicMs() + lagMsMax
-    for (;;) {
+    for (let polls = 0; ; polls++) {
       const digest = store === storeId ? this.#own(request) : await this.#fetch(store, request)
       const nowMs = env.clock.monotonicMs()
       if (digest.state !== 'unknown' && digest.state !== 'running') return digest
@@ -171,7 +173,7 @@ export class RegionChecks {
         return without('skipped', 'it lags, or a snapshot or restart skipped the check')
       if (nowMs > deadlineMs) return without('skipped', 'it timed out')
       await new Promise<void>(resolve => {
-        env.setTimer(pollMs, resolve)
+        env.setTimer(backoffMs(pollMs.min, pollMs.max, polls), resolve)
       })
     }
   }

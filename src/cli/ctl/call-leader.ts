@@ -1,5 +1,5 @@
 import { errorText } from '../../common/error-text.js'
-import { peerId } from '../../common/ids.js'
+import { peerId, type StoreId } from '../../common/ids.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError } from '../../runtime/process/command-error.js'
 import type { RegionRoute, RequestContext, Requests, Responses } from '../../wire/messages.js'
@@ -9,6 +9,9 @@ import { storeRef } from '../../transport/api.js'
 /** Including the pauses between them, the attempts outlast several elections. */
 export const attempts = 120
 export const pauseMs = 100
+
+/** Some commands call the leader of every region, and the list of stores is long in a large cluster. */
+const knownAddresses = new WeakMap<Connection, Map<StoreId, string>>()
 
 /** Sends a request to a region's leader. Looks the region up again and retries while its leader or boundaries change. */
 export async function callLeader<
@@ -28,8 +31,10 @@ export async function callLeader<
     const route = await find()
     const leader = route?.leader
     if (route === undefined || leader === undefined) continue
-    const stores = await connection.pd.getStores()
-    const address = stores.find(store => store.storeId === leader.storeId)?.address
+    const addresses = knownAddresses.getOrInsertComputed(connection, () => new Map())
+    if (attempt > 0 || !addresses.has(leader.storeId))
+      for (const { storeId, address } of await connection.pd.getStores()) addresses.set(storeId, address)
+    const address = addresses.get(leader.storeId)
     if (address === undefined) continue
     const { region } = route
     const context = { regionId: region.regionId, epoch: region.epoch, peerId: peerId(leader.peerId), timeoutMs }

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { emptyBytes } from '../../common/encoding/bytes.js'
 import { regionId } from '../../common/ids.js'
+import { tsZero } from '../../common/keys/ts-codec.js'
 import type { Region } from '../../common/cluster/region.js'
 import type { Connection } from '../../client/connect/connection.js'
 import { CommandError, exitCodes } from '../../runtime/process/command-error.js'
@@ -62,10 +63,15 @@ async function check(
   find: () => Promise<RegionRoute | undefined>,
   tries = triesMax,
 ): Promise<Checked | undefined> {
-  const { safePoint } = await connection.pd.getGcStatus()
+  let safePoint = tsZero
+  const findWithSafePoint = async (): Promise<RegionRoute | undefined> => {
+    const [route, status] = await Promise.all([find(), connection.pd.getGcStatus()])
+    safePoint = status.safePoint
+    return route
+  }
   const checked = await callLeader(
     connection,
-    find,
+    findWithSafePoint,
     'CheckRegion',
     context => ({ context, safePoint }),
     regionMsMax,
