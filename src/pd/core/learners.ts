@@ -9,7 +9,9 @@ import type { RegionRecord } from './regions/region-record.js'
 function joiningOf(region: RegionRecord, known: StoreId | undefined, staying: number): PeerRef | undefined {
   const learners = region.peers().filter(peer => peer.role === 'learner')
   const behind = learners.filter(peer => region.pending.includes(peer.peerId))
-  const candidates = behind.length === 0 && learners.length > staying ? learners : behind
+  const down = learners.filter(peer => region.down.some(one => one.peerId === peer.peerId))
+  const others = down.length > 0 ? down : learners
+  const candidates = behind.length === 0 && learners.length > staying ? others : behind
   return candidates.find(peer => peer.storeId === known) ?? candidates[0]
 }
 

@@ -265,3 +265,12 @@ t.test("a learner that has caught up is not removed for another one's lack of pr
     { kind: 'promoteLearner', peer: { peerId: learner.peerId } },
   ])
 })
+
+t.test("a new learner that is damaged is watched again after a rule's learner has lagged", async t => {
+  const [kept, added] = [peer(4, 4, 'learner'), peer(5, 5, 'learner')]
+  const shape = { id: 1, peers: [peer(1, 1), kept, added], down: [{ peer: added, downSeconds: 1 }] }
+  const learners = new Learners()
+  learners.observe(RegionRecord.fromHeartbeat(beat({ ...shape, pending: [kept] })), 0, 1)
+  for (const nowMs of [1_000, 61_000]) learners.observe(RegionRecord.fromHeartbeat(beat(shape)), nowMs, 1)
+  t.equal(learners.stuckMs(regionId(1), 61_000), 60_000)
+})

@@ -376,3 +376,17 @@ t.test("a leaving learner needs no voter's place while a voter is down", async t
   model.steer('resume', 'all')
   t.same(model.explain('store', stores[3]!.storeId).obstacles, [])
 })
+
+t.test('a learner finds no room on the stores that its rule forbids', async t => {
+  const model = new Model(0)
+  const stores = ['a', 'b', 'c', 'a'].map(node => model.addStore({ [nodeLabel]: node, zone: 'near' }))
+  const leaving = model.addStore({ [nodeLabel]: 'd', zone: 'far' })
+  model.addStore({ [nodeLabel]: 'e', zone: 'far' }, 10 * mib)
+  model.fill(1, () => stores.slice(0, 3))
+  model.steer('pause', 'all')
+  addExtra(model, model.regions[0]!, leaving, 'learner')
+  model.setRules(['voter', 3, 'near'], ['learner', 1, 'far'])
+  model.run(1_000)
+  model.steer('resume', 'all')
+  t.match(model.explain('store', leaving.storeId).obstacles, [/96 MiB must move.*room for 8 MiB/])
+})

@@ -12,18 +12,26 @@ import type { StoreSums } from './store-sums.js'
 /** The unit that may hold one voter of a region: the store's node if that takes only one voter, otherwise the store. */
 export const voterPlaceOf = ({ view }: StoreSums): object => (view.node?.takesOneVoter === true ? view.node : view)
 
+const allowedBy = ({ rules }: KeyRules, stores: readonly StoreSums[], asVoter: boolean): readonly StoreSums[] =>
+  stores.filter(({ view }) => rules.some(rule => isVoting(rule) === asVoter && allows(rule, view.meta.labels)))
+
 /** The leaving replicas of one kind, which need a place that their region does not use yet. */
 class Demand {
   /** The bytes of the leaving replicas that need no such place. */
   #exemptBytes = 0
-  /** For each place, the bytes that it cannot receive, because it already holds their regions. */
+  /** For each place, the bytes that it cannot receive, because it already holds their regions or their rules forbid it. */
   readonly #heldBytes = new Map<object, number>()
 
   constructor(readonly placeOf: (store: StoreSums) => object) {}
 
   add(bytes: number, leavingCount: number, missingCount: number, holders: readonly StoreSums[]): void {
     this.#exemptBytes += Math.max(0, leavingCount - missingCount) * bytes
-    for (const place of new Set(missingCount > 0 ? holders.map(this.placeOf) : []))
+    if (missingCount > 0) this.close(bytes, holders)
+  }
+
+  /** These stores' places cannot receive so many of the bytes. */
+  close(bytes: number, stores: readonly StoreSums[]): void {
+    for (const place of new Set(stores.map(this.placeOf)))
       this.#heldBytes.set(place, (this.#heldBytes.get(place) ?? 0) + bytes)
   }
 
@@ -43,6 +51,8 @@ class Demand {
 export class RemovalSpace {
   readonly #voters = new Demand(voterPlaceOf)
   readonly #replicas = new Demand(store => store)
+  /** The bytes of the regions that lack only learners, by their rules. */
+  readonly #learnerBytes = new Map<KeyRules, number>()
   readonly #serving: ReadonlySet<StoreSums>
 
   constructor(
@@ -54,26 +64,29 @@ export class RemovalSpace {
   }
 
   /** A move that is under way may have placed the replacement of a leaving replica already. */
-  add(region: RegionRecord, { rules, voters, learners }: KeyRules): void {
+  add(region: RegionRecord, rules: KeyRules): void {
+    const { voters, learners } = rules
     const storesOf = (peers: readonly PeerRef[]): readonly StoreSums[] =>
       peers.flatMap(peer => this.round.stores.get(peer.storeId) ?? [])
     const peers = region.peers()
     const stores = storesOf(peers)
     const leavingCount = stores.filter(store => this.leaving.includes(store)).length
     const present = stores.filter(store => this.#serving.has(store))
-    const allowed = (some: readonly StoreSums[], asVoter: boolean): readonly StoreSums[] =>
-      some.filter(({ view }) => rules.some(rule => isVoting(rule) === asVoter && allows(rule, view.meta.labels)))
     // A rule's learner may share a node with a voter. Any other second replica on a node is only moving within it.
     const places = [...Map.groupBy(present, voterPlaceOf).values()]
-    const sharing = places.reduce((sum, some) => sum + Math.min(some.length - 1, allowed(some, false).length), 0)
+    const sharing = places.reduce(
+      (sum, some) => sum + Math.min(some.length - 1, allowedBy(rules, some, false).length),
+      0,
+    )
     const missing = voters + learners - places.length - Math.min(sharing, learners)
-    this.#replicas.add(region.approximateBytes, leavingCount, Math.max(0, missing), present)
 
     const voterStores = storesOf(peers.filter(peer => peer.role !== 'learner'))
     const staying = voterStores.filter(store => !this.leaving.includes(store))
     // A learner that no rule keeps is about to be promoted.
-    const ofLearnerRules = allowed(present, false)
-    const ready = allowed(present, true).filter(store => staying.includes(store) || !ofLearnerRules.includes(store))
+    const ofLearnerRules = allowedBy(rules, present, false)
+    const ready = allowedBy(rules, present, true).filter(
+      store => staying.includes(store) || !ofLearnerRules.includes(store),
+    )
     const countPlaces = (some: readonly StoreSums[]): number => new Set(some.map(voterPlaceOf)).size
     const missingVoters = Math.min(missing, voterStores.length - staying.length, voters - countPlaces(ready))
     // A voter that is down or misplaced keeps its node too, unless it is the only one that still lacks a replacement.
@@ -84,9 +97,17 @@ export class RemovalSpace {
       Math.max(0, missingVoters),
       countPlaces(kept) < voters ? kept : ready,
     )
+    const lacksOnlyLearners = learners > 0 && missing > 0 && missingVoters <= 0
+    this.#replicas.add(
+      region.approximateBytes,
+      leavingCount,
+      Math.max(0, missing),
+      lacksOnlyLearners ? ofLearnerRules : present,
+    )
+    if (lacksOnlyLearners) this.#learnerBytes.set(rules, (this.#learnerBytes.get(rules) ?? 0) + region.approximateBytes)
   }
 
-  /** The obstacle, if space is one. */
+  /** The obstacle, if space is one. Call it once, after the last region. */
   lack(): readonly string[] {
     const { tree, config, liveness } = this.round.cluster
     const { leaving } = this
@@ -107,6 +128,8 @@ export class RemovalSpace {
         ? Infinity
         : freed + (belowLine > 0 ? belowLine : space.availableBytes - space.reserveBytes)
     }
+    for (const [rules, bytes] of this.#learnerBytes)
+      this.#replicas.close(bytes, [...this.#serving.difference(new Set(allowedBy(rules, [...this.#serving], false)))])
     const freeBytes = new Map([...this.#serving].map(store => [store, freeBytesOf(store) / diskShare]))
     const short = [this.#voters, this.#replicas]
       .map(demand => demand.fit(sizeOn(leaving), freeBytes))
