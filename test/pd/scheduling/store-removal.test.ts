@@ -390,3 +390,17 @@ t.test('a learner finds no room on the stores that its rule forbids', async t =>
   model.steer('resume', 'all')
   t.match(model.explain('store', leaving.storeId).obstacles, [/96 MiB must move.*room for 8 MiB/])
 })
+
+t.test('a learner rule whose only store is down does not hold up a voter that is already replaced', async t => {
+  const model = new Model(5)
+  const [leaving, , , spare] = model.first
+  const far = model.addStore({ zone: 'far' })
+  model.fill(1, () => model.first.slice(0, 3))
+  model.steer('pause', 'all')
+  addExtra(model, model.regions[0]!, spare!, 'voter')
+  model.setRules(['voter', 3], ['learner', 1, 'far'])
+  model.kill(far)
+  model.run(minute)
+  model.steer('resume', 'all')
+  t.same(model.explain('store', leaving.storeId).obstacles, [])
+})

@@ -88,7 +88,8 @@ export class RemovalSpace {
       store => staying.includes(store) || !ofLearnerRules.includes(store),
     )
     const countPlaces = (some: readonly StoreSums[]): number => new Set(some.map(voterPlaceOf)).size
-    const missingVoters = Math.min(missing, voterStores.length - staying.length, voters - countPlaces(ready))
+    const leavingVoters = voterStores.length - staying.length
+    const missingVoters = Math.min(missing, leavingVoters, voters - countPlaces(ready))
     // A voter that is down or misplaced keeps its node too, unless it is the only one that still lacks a replacement.
     const kept = [...ready, ...staying]
     this.#voters.add(
@@ -97,7 +98,7 @@ export class RemovalSpace {
       Math.max(0, missingVoters),
       countPlaces(kept) < voters ? kept : ready,
     )
-    const lacksOnlyLearners = learners > 0 && missing > 0 && missingVoters <= 0
+    const lacksOnlyLearners = learners > 0 && missing > 0 && missingVoters <= 0 && leavingCount > leavingVoters
     this.#replicas.add(
       region.approximateBytes,
       leavingCount,
