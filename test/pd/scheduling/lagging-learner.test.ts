@@ -220,7 +220,8 @@ t.test("an operator that is not a scheduler's starts no wait, and one that succe
 
 for (const known of ['not requested', 'requested without a peer id'] as const)
   t.test(`a new learner that was ${known} is watched, and not the rule's learner before it`, async t => {
-    const [kept, added] = [peer(4, 4, 'learner'), peer(5, 5, 'learner')]
+    const kept = peer(4, 4, 'learner')
+    const added = peer(5, 5, 'learner')
     const peers = [peer(1, 1), peer(2, 2), peer(3, 3), kept, added]
     const learners = new Learners()
     if (known !== 'not requested') learners.requested(regionId(1), peer(0, 5, 'learner'), 0)
@@ -267,7 +268,8 @@ t.test("a learner that has caught up is not removed for another one's lack of pr
 })
 
 t.test("a new learner that is damaged is watched again after a rule's learner has lagged", async t => {
-  const [kept, added] = [peer(4, 4, 'learner'), peer(5, 5, 'learner')]
+  const kept = peer(4, 4, 'learner')
+  const added = peer(5, 5, 'learner')
   const shape = { id: 1, peers: [peer(1, 1), kept, added], down: [{ peer: added, downSeconds: 1 }] }
   const learners = new Learners()
   learners.observe(RegionRecord.fromHeartbeat(beat({ ...shape, pending: [kept] })), 0, 1)
