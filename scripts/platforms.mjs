@@ -55,7 +55,7 @@ function checkout(folder) {
 function debian(suite, folder) {
   if (process.getuid() !== 0) fail('a Debian of its own is made and entered by root')
   if (!existsSync(join(folder, 'etc/debian_version'))) {
-    must('debootstrap', ['--variant=minbase', '--include=ca-certificates', suite, folder])
+    must('debootstrap', ['--variant=minbase', '--include=ca-certificates,libatomic1', suite, folder])
   }
   // What this machine knows of the world outside: names, and whom a registry may be vouched for by.
   for (const path of ['etc/resolv.conf', 'etc/hosts']) copyFileSync(join('/', path), join(folder, path))
