@@ -69,11 +69,7 @@ const mayNameOldReleases = /^(CHANGELOG\.md|docs\/operate\/upgrading\.md|(docs\/
 
 /** The text that dates a check which last ran on a release before the floor. Delete an entry when its check has run again. */
 const checksOfOldReleases: Readonly<Record<string, readonly string[]>> = {
-  'docs/evaluate/testing.md': [
-    'with karst 0.6.0, [both cut-overs',
-    '| Node 22 and 26 on Debian 12 | 0.6.0 |',
-    '| Node 24 on Debian 13, with RocksDB 9.10 | 0.5.0 |',
-  ],
+  'docs/evaluate/testing.md': ['with karst 0.6.0, [both cut-overs'],
 }
 
 t.test('the checks find faults in a sample page', async t => {
